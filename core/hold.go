@@ -18,23 +18,22 @@ type hold struct {
 	own    Lease    // the first, made with the hold; later ones have memory of their own
 	one    [1]*Lease
 
-	grant    driver.Grant // that it stands on
-	answered time.Time    // when that was
-	deadline time.Time    // when it ends unless it is renewed
-	renew    bool
-	renewing bool  // a renewal is under way
-	bound    bool  // it is not handed on: it was extended or exported, or the next fence has to be the store's
-	trouble  error // why the latest renewal failed; nil when it did not
-	lost     error // why it has ended before its release; nil when it has not
+	grant          driver.Grant  // that it stands on
+	trip           time.Duration // from Since until that was there
+	deadline       time.Time     // when it ends unless it is renewed
+	renew          bool
+	renewing       bool // a renewal is under way
+	bound          bool // it is not handed on: it was extended or exported, or the next fence has to be the store's
+	complete       bool // released, and stays in line until the backend has the answer
+	schedule.Place      // when it is next looked at
 
-	after    *driver.After // what is to become of the key: free, or what one of the leases has asked for
-	complete bool          // released, and stays in line until the backend has the answer
+	trouble error         // why the latest renewal failed; nil when it did not
+	lost    error         // why it has ended before its release; nil when it has not
+	after   *driver.After // what is to become of the key: free, or what one of the leases has asked for
 
 	began  time.Time // of the first lease
 	tracer Tracer    // the first lease's; nil: none
 	mark   any       // what the Tracer keeps with it
-
-	schedule.Place // when it is next looked at
 }
 
 // free is what becomes of most keys.
@@ -48,7 +47,7 @@ func deadline(sent time.Time, ttl time.Duration) time.Time {
 // hold begins what the backend has granted to c, and returns its lease. mu is locked, as in all that follows.
 func (l *line) hold(c *caller, sent time.Time, grant driver.Grant) *Lease {
 	now := time.Now()
-	h := &hold{Hold: c.Hold, line: l, grant: grant, answered: now, deadline: deadline(sent, c.TTL), renew: c.renew,
+	h := &hold{Hold: c.Hold, line: l, grant: grant, trip: now.Sub(c.Since), deadline: deadline(sent, c.TTL), renew: c.renew,
 		bound: c.Join != "" || grant.Ahead, after: free}
 	h.Fence = grant.Fence
 	h.leases = h.one[:0]
@@ -109,7 +108,8 @@ func (h *hold) lease(c *caller) *Lease {
 func (h *hold) handOn(ctx context.Context) bool {
 	l := h.line
 	next, now := l.first(), time.Now()
-	if next == nil || next.asks || l.locks.closed || h.bound || h.after.Keep > 0 || now.Sub(h.answered) > handOn || !now.Before(h.deadline) {
+	age := now.Sub(h.Since) - h.trip
+	if next == nil || next.asks || l.locks.closed || h.bound || h.after.Keep > 0 || age > handOn || !now.Before(h.deadline) {
 		return false
 	}
 	asked := next.Hold
@@ -119,7 +119,7 @@ func (h *hold) handOn(ctx context.Context) bool {
 	}
 	if h.Fence > 0 {
 		// At most one fence for each µs since the grant, so that the server's clock stays ahead of them.
-		if h.Fence-h.grant.Fence >= now.Sub(h.answered).Microseconds() {
+		if h.Fence-h.grant.Fence >= age.Microseconds() {
 			return false
 		}
 		h.Fence++

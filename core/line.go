@@ -44,8 +44,8 @@ type line struct {
 	leftovers []chan struct{} // what callers have left behind in the backend: each is closed when it is cleared away
 
 	heard          error  // the backend's latest refusal since it granted the key, at first errSilent; see obstacle
-	polite         bool   // others were in the backend's line at the latest release, and go first until due
 	left           int64  // when the latest hold of this process ended, in ns since 1970: a time.Time is larger
+	polite         bool   // others were in the backend's line at the latest release, and go first until due
 	listens        bool   // the backend tells when the key may be free, or soon will
 	stop           func() // has it tell nothing more; nil while it does not yet
 	schedule.Place        // when the first is to look at the key, whatever is heard
@@ -102,6 +102,9 @@ func (l *line) first() *caller {
 // expire ends the holds whose time is up, which gives the first in line its turn. Whoever wants to know how things stand does this first:
 // the clock decides, and not a timer, which may be late.
 func (l *line) expire() {
+	if len(l.holds) == 0 {
+		return // without a look at the clock
+	}
 	now := time.Now()
 	for i := len(l.holds) - 1; i >= 0; i-- { // one that ends is taken out
 		if h := l.holds[i]; !h.over() && !now.Before(h.deadline) {

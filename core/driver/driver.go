@@ -59,11 +59,10 @@ type Hold struct {
 	Key   Key
 	Owner string // 32 hexadecimal digits, 128 random bits, new for each attempt; a secret
 	Kind  Kind
+	Fair  bool          // only the first in line may have the key
 	Limit int           // for Limited: how many holders there may be, the new one included
 	TTL   time.Duration // how long the hold outlives a holder who says nothing more
-
-	Fair bool   // only the first in line may have the key
-	Turn string // the owner's place in line while it waits, see NewTurn: it takes one when it is refused; "" when it does not wait
+	Turn  string        // the owner's place in line while it waits, see NewTurn: it takes one when it is refused; "" when it does not wait
 
 	Since       time.Time // when the engine asked, for people
 	Label       string    // who asks, for people; at most 128 bytes

@@ -19,7 +19,7 @@ type Schedule[T Item] struct {
 type Item interface{ its() *Place }
 
 // Place is where an item stands in its schedule, from 1 on; 0: it is not there.
-type Place int
+type Place int32
 
 func (p *Place) its() *Place { return p }
 
