@@ -16,6 +16,7 @@ func (r *RedLock) Inspect(ctx context.Context, key driver.Key) (driver.Info, err
 		return info, r.invalid
 	}
 	q := r.ask(driver.NewOwner(), r.timeout, func(m *member) (a answer) {
+		a.report = &report{}
 		if a.memory, a.err = m.Recall(ctx); a.err == nil {
 			a.info, a.err = m.Inspect(ctx, key)
 		}

@@ -135,6 +135,7 @@ func sameLife(a, b answer) bool { return a.memory.Life == b.memory.Life }
 func (r *RedLock) recall() (seen []answer, lost []int, err error) {
 	seen = r.ask(driver.NewOwner(), 4*r.timeout, func(m *member) (a answer) { // there may be connections to open
 		began := time.Now()
+		a.report = &report{}
 		if a.memory, a.err = m.Recall(context.Background()); a.err == nil {
 			m.offset.Store(int64(a.memory.Clock.Sub(began) - time.Since(began)/2))
 		}

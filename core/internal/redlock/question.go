@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -24,12 +25,17 @@ type question struct {
 }
 
 type answer struct {
-	grant  driver.Grant
-	others bool
+	grant   driver.Grant
+	others  bool
+	*report // for Inspect and recall only: room for it in each answer is a sixth of what a lock allocates
+	err     error
+	then    func() // what else is to be done at the node before anything that is asked later; nil: nothing
+}
+
+// report is what a node says of a key and of itself.
+type report struct {
 	info   driver.Info
 	memory Memory
-	err    error
-	then   func() // what else is to be done at the node before anything that is asked later; nil: nothing
 }
 
 var (
@@ -95,6 +101,7 @@ func (q *question) soFar() []answer {
 		if q.heard[i] {
 			all[i] = q.answers[i]
 		}
+		all[i].report = cmp.Or(all[i].report, &report{})
 	}
 	return all
 }
