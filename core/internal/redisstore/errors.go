@@ -61,6 +61,11 @@ func says(err error, words ...string) bool {
 	return false
 }
 
+// crossesSlots tells whether the server wants all keys of a command in one slot. Redis says CROSSSLOT; proxies have words of their own.
+func crossesSlots(err error) bool {
+	return says(err, "CROSSSLOT") || isReply(err) && strings.Contains(err.Error(), "same slot")
+}
+
 // unsent tells whether go-redis had no connection to send the command on.
 func unsent(err error) bool {
 	var op *net.OpError

@@ -16,7 +16,8 @@ import (
 //	order:42                           the lock
 //	latchkit~line:{06ab}order:42       who waits for it; also the channel on which its release is told
 //	latchkit~stamp:{06ab}order:42      whose it is, in the older protocol of Timestamp
-//	latchkit~fence:{06ab}              the fence counter of all locks in that slot
+//	latchkit~fence                     the fence counter of all locks with that prefix
+//	latchkit~fence:{06ab}              on a Cluster: of those in that slot
 //	latchkit~key:<sha-256>             a lock whose own name is too long, or could be one of these
 //
 // The tag in braces is a short text of the slot, the same whether the server is one of a Cluster or not.
@@ -26,28 +27,34 @@ const (
 	slots       = 16384
 )
 
-// names are what the scripts are given as keys.
+// names are those of one lock and what stands beside it.
 type names struct {
-	lock      string
-	companion string // the line, or the stamp
-	fence     string
-	slot      int
+	prefix, lock string
+	slot         int
 }
 
-func namesOf(key driver.Key, companion string) names {
+func namesOf(key driver.Key) names {
 	lock := key.String()
 	if len(lock) > longestName || strings.Contains(lock, reserved) {
 		sum := sha256.Sum256([]byte(lock))
 		lock = key.Prefix + reserved + "key:" + hex.EncodeToString(sum[:])
 	}
-	slot := slotOf(lock)
-	tag := "{" + slotTag(slot) + "}"
-	return names{
-		lock:      lock,
-		companion: key.Prefix + reserved + companion + ":" + tag + lock[len(key.Prefix):],
-		fence:     key.Prefix + reserved + "fence:" + tag,
-		slot:      slot,
+	return names{key.Prefix, lock, slotOf(lock)}
+}
+
+// companion names the lock's "line", or its "stamp".
+func (n names) companion(word string) string {
+	return n.prefix + reserved + word + ":{" + slotTag(n.slot) + "}" + n.lock[len(n.prefix):]
+}
+
+// counter names the lock's fence counter. One that lies in the lock's slot anyway has no tag, for a client that does not know of the
+// Cluster would never learn to use it.
+func (n names) counter(bySlot bool) string {
+	name := n.prefix + (reserved + "fence")
+	if bySlot && slotOf(name) != n.slot {
+		return name + ":{" + slotTag(n.slot) + "}"
 	}
+	return name
 }
 
 // hashTag returns the part of name that decides its slot: what stands between the first "{" and the first "}" behind it, or all of

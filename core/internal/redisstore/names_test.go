@@ -32,10 +32,10 @@ func FuzzNames(f *testing.F) {
 		if a == "" || b == "" || strings.Contains(prefix, "{") && hashTag(prefix) == prefix {
 			return // refused before it gets here
 		}
-		names := namesOf(driver.Key{Prefix: prefix, Name: a}, "line")
-		other := namesOf(driver.Key{Prefix: prefix, Name: b}, "line")
-		anybodys := namesOf(driver.Key{Name: b}, "line")
-		for _, companion := range []string{names.companion, names.fence} {
+		names := namesOf(driver.Key{Prefix: prefix, Name: a})
+		other := namesOf(driver.Key{Prefix: prefix, Name: b})
+		anybodys := namesOf(driver.Key{Name: b})
+		for _, companion := range []string{names.companion("line"), names.counter(true)} {
 			switch {
 			case !strings.HasPrefix(companion, prefix) || !strings.HasPrefix(names.lock, prefix):
 				t.Errorf("%q, %q: %q does not begin with the prefix", prefix, a, companion)
@@ -45,7 +45,7 @@ func FuzzNames(f *testing.F) {
 				t.Errorf("%q, %q: the key %q names its companion %q", prefix, a, b, companion)
 			}
 		}
-		if a != b && (names.lock == other.lock || names.companion == other.companion) {
+		if a != b && (names.lock == other.lock || names.companion("line") == other.companion("line")) {
 			t.Errorf("%q: %q and %q are one lock", prefix, a, b)
 		}
 		if full := prefix + a; len(full) <= longestName && !strings.Contains(full, reserved) && names.lock != full {

@@ -15,6 +15,52 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
+// request is what one method of the store asks, in one trip or more.
+type request struct {
+	ctx     context.Context // for its values: it does not end
+	until   time.Time       // it has to be answered by then
+	action  action
+	keys    names
+	counter string // the name of its fence counter
+	who     string // the value of the hold
+	fence   int64  // the last under it
+	ttl     int64  // in ms; for a release, of what is kept
+	args    []any  // what else a script is given, by a single request
+
+	batch    batch
+	anywhere bool // a Cluster's client is to find the server
+	last     bool // it is not sent again, and has all the time that is left: far away a new connection takes longer than sendLimit
+	lost     bool // a reply was: what it would have answered may have been carried out, or may be yet
+	took     bool // it has taken the key, though it may fail yet
+	large    bool // it travels alone: others would be late with it, and lost if the server breaks off at its size
+
+	wait  time.Duration        // for replicas; such a request travels alone as well
+	check func() []redis.Cmder // makes what is to be carried out at the end of the trip, once for all who ask for it; mostly nil
+
+	commands, checks []redis.Cmder // of its latest trip, with their replies
+	index, of        int           // where it stands among how many who share these commands
+}
+
+func newRequest(ctx context.Context, key driver.Key) *request {
+	return &request{ctx: ctx, until: time.Now().Add(driver.TripLimit - 10*time.Millisecond), keys: namesOf(key)}
+}
+
+// action adds the commands for a batch of requests to a pipeline.
+type action interface {
+	add(pipeline []redis.Cmder, requests []*request) []redis.Cmder
+}
+
+// batch says with whom of its trip a request shares its commands, which halves the server's work for 128 callers. They are sent in this
+// order, so nobody is refused a key that his own trip frees.
+type batch int8
+
+const (
+	releases batch = iota - 2
+	renewals
+	single // with nobody
+	takings
+)
+
 // route finds the server of a key. On a Cluster that is the master that the client names, as long as it serves the key; else the
 // client as a whole finds the way, slower.
 type route struct {
@@ -22,6 +68,7 @@ type route struct {
 	any     *node
 	cluster clusterClient // nil on one server
 	loaded  atomic.Bool   // the client knows the slots, so that it names masters at once
+	bySlot  atomic.Bool   // each slot has a fence counter of its own, and no command has keys of two
 	masters sync.Map      // the *node of each *redis.Client that it has named: those of servers long gone take some KB each
 }
 
@@ -42,22 +89,24 @@ func (rt *route) to(rdb redis.UniversalClient) error {
 	}
 	rt.any = newNode(rdb)
 	rt.cluster, _ = rdb.(clusterClient)
+	rt.bySlot.Store(rt.cluster != nil)
 	return nil
 }
 
 // mostSends is how often the same is sent at most while no reply comes.
 const mostSends = 4
 
-// send has r's server carry out commands, which have their replies then. It sends them again when none come. That does no harm: an
+// send has r's server carry it out: its commands have their replies then. It is sent again when none come. That does no harm: an
 // owner who has the key already is granted it again.
-func (rt *route) send(r *request, commands ...redis.Cmder) error {
+func (rt *route) send(r *request) error {
 	if rt.wrong != nil { // nobody has asked Check
 		return rt.wrong
 	}
 	for sends := 1; ; sends++ {
 		r.last = sends == mostSends || time.Until(r.until) < 2*(sendLimit+sendSlack)
+		r.counter = r.keys.counter(rt.bySlot.Load())
 		n := rt.node(r)
-		err := n.send(r, commands)
+		err := n.send(r)
 		if err != nil && rt.cluster != nil {
 			rt.cluster.ReloadState(r.ctx)
 		}
@@ -70,28 +119,46 @@ func (rt *route) send(r *request, commands ...redis.Cmder) error {
 	}
 }
 
-// one is send for one command, whose error it returns. Where another server of a Cluster may have the key, it is asked.
-func (rt *route) one(r *request, command redis.Cmder) error {
-	err := rt.send(r, command)
+// one is send for an action of one command, whose error it returns. Where another server of a Cluster may have the key, it is asked.
+func (rt *route) one(r *request) error {
+	err := rt.send(r)
 	if err == nil {
-		err = command.Err()
+		err = r.commands[0].Err()
 	}
 	if err != nil && strings.Contains(err.Error(), "attempted to access a non local key") { // a script, in its midst
 		r.lost, err = true, rephrased("TRYAGAIN the slot of the lock is on its way to another server")
 	}
 	switch {
-	case err == nil:
-		return nil
+	case err == nil, says(err, "NOSCRIPT"):
+	case crossesSlots(err) && r.counter != r.keys.counter(true): // a Cluster, which its client does not know
+		rt.bySlot.Store(true)
+		return rt.one(r)
+	case isReply(err) && r.of > 1 && !says(err, refusals...): // perhaps because of another's key
+		r.batch = single
+		r.lost = r.lost || strings.Contains(err.Error(), "user_script") // it has broken off in its midst
+		return rt.one(r)
 	case rt.strayed(err) && !r.anywhere && r.wait == 0:
 		r.anywhere = true
-		return rt.one(r, command)
+		return rt.one(r)
 	case r.anywhere && says(err, "TRYAGAIN", "ASK", "MOVED") && time.Now().Before(r.until): // the slot is on its way
 		time.Sleep(20 * time.Millisecond)
-		if again := rt.one(r, command); isReply(again) {
+		if again := rt.one(r); isReply(again) {
 			return again
 		} // else the time is over, which says less
 	}
 	return err
+}
+
+// do is one for a command as it is.
+func (rt *route) do(r *request, command redis.Cmder) error {
+	r.action = verbatim{command}
+	return rt.one(r)
+}
+
+type verbatim struct{ command redis.Cmder }
+
+func (v verbatim) add(pipeline []redis.Cmder, _ []*request) []redis.Cmder {
+	return append(pipeline, v.command)
 }
 
 // strayed tells whether a server has failed with err such that another one of its Cluster may have the key now.

@@ -10,13 +10,20 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// script is a Lua script. The server knows it by its hash once it has been sent there as a whole.
-type script struct{ source, hash string }
+// script is the action of a Lua script. The server knows it by its hash once it has been sent there as a whole.
+//
+// Its KEYS are the locks, their companions, and the fence counter; its ARGV the value of each hold, the greatest fence, the TTL, and
+// what else a single request brings.
+type script struct {
+	how, text any     // EVALSHA and the hash, or EVAL and the source
+	companion string  // of which key it knows beside each lock
+	whole     *script // the same with EVAL
+}
 
 // newScript reads a file of lua/, which says what it is given and what it answers. before is put in front of it.
-func newScript(file, before string) *script {
+func newScript(file, companion, before string) *script {
 	source := before + includes.ReplaceAllStringFunc(read(file), func(line string) string { return read(includes.FindStringSubmatch(line)[1]) })
-	return &script{source, redis.NewScript(source).Hash()}
+	return &script{"EVALSHA", redis.NewScript(source).Hash(), companion, &script{"EVAL", source, companion, nil}}
 }
 
 //go:embed lua
@@ -34,23 +41,38 @@ func read(file string) string {
 
 // run has the server of r's key run the script. One that does not know it is sent the whole text.
 func (s *script) run(rt *route, r *request, args ...any) (reply, error) {
-	command, err := s.send(rt, r, "EVALSHA", s.hash, args)
-	if err != nil && redis.HasErrorPrefix(err, "NOSCRIPT") {
-		command, err = s.send(rt, r, "EVAL", s.source, args)
+	r.action, r.args = s, args
+	err := rt.one(r)
+	if err != nil && says(err, "NOSCRIPT") {
+		r.action = s.whole
+		err = rt.one(r)
 	}
 	if err != nil {
 		return nil, rt.explain(r, err)
 	}
-	if array, ok := command.Val().([]any); ok && len(array) > 0 {
-		return array, nil
+	answer := r.commands[0].(*redis.Cmd).Val()
+	array, _ := answer.([]any)
+	switch {
+	case len(array) == 0: // one word for all
+		return reply{answer}, nil
+	case at[[]any](array, 0) != nil: // a reply for each
+		return at[[]any](array, r.index), nil
 	}
-	return reply{command.Val()}, nil
+	return array, nil
 }
 
-func (s *script) send(rt *route, r *request, how, text string, args []any) (*redis.Cmd, error) {
-	all := append(make([]any, 0, 6+len(args)), how, text, 3, r.keys.lock, r.keys.companion, r.keys.fence)
-	command := redis.NewCmd(r.ctx, append(all, args...)...)
-	return command, rt.one(r, command)
+func (s *script) add(pipeline []redis.Cmder, requests []*request) []redis.Cmder {
+	n, first, fence := len(requests), requests[0], int64(0)
+	args := make([]any, 3*n+4, 3*n+6+len(first.args))
+	args[0], args[1], args[2] = s.how, s.text, 2*n+1
+	keys, values := args[3:], args[2*n+4:]
+	for i, r := range requests {
+		keys[i], keys[n+i], values[i] = r.keys.lock, r.keys.companion(s.companion), r.who
+		fence = max(fence, r.fence)
+	}
+	keys[2*n] = first.counter
+	args = append(append(args, fence, first.ttl), first.args...)
+	return append(pipeline, redis.NewCmd(first.ctx, args...))
 }
 
 // reply is what scripts answer: a word, and what goes with it.
@@ -68,7 +90,7 @@ func at[T any](r reply, i int) (value T) {
 }
 
 // verdict returns the error that the first word means.
-func (r reply) verdict(keys names) error {
+func (r reply) verdict(asked *request) error {
 	switch r.text(0) {
 	case "held":
 		return nil
@@ -77,9 +99,9 @@ func (r reply) verdict(keys names) error {
 	case "taken":
 		return driver.ErrTaken
 	case "conflict":
-		return fmt.Errorf("%w: %s", driver.ErrConflict, driver.Quote(keys.lock))
+		return fmt.Errorf("%w: %s", driver.ErrConflict, driver.Quote(asked.keys.lock))
 	case "counter":
-		return fmt.Errorf("%w: the fence counter %s is none, and has to be deleted", driver.ErrConflict, driver.Quote(keys.fence))
+		return fmt.Errorf("%w: the fence counter %s is none, and has to be deleted", driver.ErrConflict, driver.Quote(asked.counter))
 	default:
 		return fmt.Errorf("%w: the script's answer is not understood", driver.ErrUnavailable)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -20,16 +21,17 @@ type Store struct {
 	route   route
 	scripts scripts
 	watch   watcher
+	// ahead is the second in which the fence counter was last seen ahead of the server's clock, as on a node of a RedLock whose clock is
+	// behind the others'. Plain commands take no lock then, so the script is asked at once.
+	ahead atomic.Int64
 }
 
 // scripts are what a store does in Lua.
-type scripts struct {
-	companion                         string // of which key they know beside the lock
-	acquire, extend, release, inspect *script
-}
+type scripts struct{ acquire, extend, release, inspect *script }
 
-var ownScripts = scripts{"line", newScript("acquire.lua", ""), newScript("extend.lua", ""), newScript("release.lua", ""),
-	newScript("inspect.lua", "")}
+var ownScripts = scripts{ownScript("acquire"), ownScript("extend"), ownScript("release"), ownScript("inspect")}
+
+func ownScript(action string) *script { return newScript(action+".lua", "line", "") }
 
 // New returns a store that uses rdb, which stays the caller's: it is neither closed nor changed, and its settings for retries and
 // timeouts change no outcome.
@@ -39,15 +41,12 @@ func New(rdb redis.UniversalClient) *Store {
 	return s
 }
 
-// NewNode is New for one of the servers of a RedLock. Who works for several has no time to fill: 64 callers need 0.83 of the time with
-// one lane each.
+// NewNode is New for one of the servers of a RedLock.
 func NewNode(rdb redis.UniversalClient) *Store {
 	s := New(rdb)
 	if s.route.cluster != nil {
 		s.route.wrong = fmt.Errorf("%w: a Cluster is no node of a RedLock, for it moves its keys: allowed is a client of one server",
 			driver.ErrInvalidOption)
-	} else if s.route.wrong == nil && !s.route.any.alone {
-		s.route.any.lanes = s.route.any.lanes[:1]
 	}
 	return s
 }
@@ -60,7 +59,7 @@ func (s *Store) Name() string { return s.name }
 
 // Node returns the address of key's server in a Cluster, as far as it is known.
 func (s *Store) Node(key driver.Key) string {
-	if master := s.route.master(namesOf(key, s.scripts.companion)); master != nil {
+	if master := s.route.master(namesOf(key)); master != nil {
 		return master.Options().Addr
 	}
 	return ""
@@ -71,41 +70,56 @@ func (s *Store) Close() error { return s.watch.close() }
 
 // Do has the server carry out a command, where there is one only.
 func (s *Store) Do(ctx context.Context, command redis.Cmder) error {
-	r := newRequest(ctx, names{})
-	if err := s.route.one(&r, command); err != nil {
-		return s.route.explain(&r, err)
+	r := newRequest(ctx, driver.Key{})
+	if err := s.route.do(r, command); err != nil {
+		return s.route.explain(r, err)
 	}
 	return nil
 }
 
+// requestFor returns a request about h.
+func requestFor(ctx context.Context, h driver.Hold) *request {
+	r := newRequest(ctx, h.Key)
+	r.who, r.fence, r.ttl = holdValue(h), h.Fence, millis(h.TTL)
+	return r
+}
+
+// plain tells whether h is as most holds are: a string at its key. Only those go in batches.
+func (s *Store) plain(h driver.Hold) bool {
+	return h.Kind == driver.Exclusive && h.Join == "" && s.scripts == ownScripts
+}
+
 // Extend implements driver.Backend.
 func (s *Store) Extend(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
-	r := newRequest(ctx, namesOf(h.Key, s.scripts.companion))
-	reply, err := s.scripts.extend.run(&s.route, &r, holdValue(h), millis(h.TTL), h.Fence)
+	r := requestFor(ctx, h)
+	if s.plain(h) {
+		r.batch = renewals
+	}
+	reply, err := s.scripts.extend.run(&s.route, r)
 	if err != nil {
 		return grant, err
 	}
-	return driver.Grant{Fence: h.Fence}, reply.verdict(r.keys)
+	return driver.Grant{Fence: h.Fence}, reply.verdict(r)
 }
 
 // Release implements driver.Backend.
 func (s *Store) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	r, args := newRequest(ctx, namesOf(h.Key, s.scripts.companion)), []any{holdValue(h), h.Fence}
-	r.large = len(after.Result) > mostResult
+	r := requestFor(ctx, h)
+	r.ttl, r.large = millis(after.Keep), len(after.Result) > mostResult
+	var args []any
 	if h.Turn != "" || after.Keep > 0 {
 		args = append(args, h.Kind.String()+" "+h.Turn)
+	} else if s.plain(h) {
+		r.batch = releases
 	}
 	if after.Keep > 0 {
-		args = append(args, doneValue(h, after.Result), millis(after.Keep))
-		if after.Late {
-			args = append(args, "late")
-		}
+		args = append(args, doneValue(h, after.Result), after.Late)
 	}
-	reply, err := s.scripts.release.run(&s.route, &r, args...)
+	reply, err := s.scripts.release.run(&s.route, r, args...)
 	if err != nil {
 		return false, err
 	}
-	err = reply.verdict(r.keys)
+	err = reply.verdict(r)
 	if (r.lost || r.anywhere) && after.Keep < driver.TripLimit && errors.Is(err, driver.ErrLost) {
 		err = nil // an earlier send of the same has ended it, or may have: if it has kept something, that would still be there
 	}
@@ -154,13 +168,13 @@ func (s *Store) ForceRelease(ctx context.Context, key driver.Key) error {
 }
 
 func (s *Store) inspect(ctx context.Context, key driver.Key, force string) (reply, error) {
-	r := newRequest(ctx, namesOf(key, s.scripts.companion))
-	answer, err := s.scripts.inspect.run(&s.route, &r, force, mostHolders, driver.MostInLine)
+	r := newRequest(ctx, key)
+	answer, err := s.scripts.inspect.run(&s.route, r, force, mostHolders, driver.MostInLine)
 	if err != nil {
 		return nil, err
 	}
-	if _, ok := answer[0].(int64); !ok {
-		err = answer.verdict(r.keys)
+	if _, ok := at[any](answer, 0).(int64); !ok {
+		err = answer.verdict(r)
 	}
 	return answer, err
 }

@@ -14,11 +14,10 @@ import (
 // holds only, and tells nobody of a release.
 type Timestamp struct{ *Store }
 
-var timestampScripts = scripts{"stamp", timestampScript("acquire"), timestampScript("extend"), timestampScript("release"),
-	timestampScript("inspect")}
+var timestampScripts = scripts{timestampScript("acquire"), timestampScript("extend"), timestampScript("release"), timestampScript("inspect")}
 
 func timestampScript(action string) *script {
-	return newScript("timestamp.lua", "local action = '"+action+"'\n")
+	return newScript("timestamp.lua", "stamp", "local action = '"+action+"'\n")
 }
 
 // NewTimestamp is New for the older protocol.

@@ -1,9 +1,11 @@
 package redisstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,21 +14,16 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// node carries commands to one server, in two lanes, one for each half of the slots: while one waits, this process works for the other.
-// 128 callers at once need 0.88 of the time of one lane.
+// node carries requests to one server, one trip after the other. A lone caller's commands go out at once. While they are under way others
+// gather, and then go together, as one pipeline, which the first of them sends. They do not wait for a trip that takes longer than
+// patience: a few dead connections must not stop everybody.
 type node struct {
 	client redis.UniversalClient
 	hooks  bool // the client may have some, which want to see the caller's trace
 	// alone: the client finds its way by itself, may send twice, and may not return in time. Each call has a goroutine of its own
 	// then, which is left behind if need be.
 	alone bool
-	lanes []lane
-}
 
-// lane makes one trip after the other. A lone caller's commands go out at once. While they are under way others gather, and then go
-// together, as one pipeline, which the first of them sends. They do not wait for a trip that takes longer than patience: a few dead
-// connections must not stop everybody.
-type lane struct {
 	mu       sync.Mutex
 	away     *trip // under way, and others wait for it
 	gathered *trip // those who do; nil: nobody
@@ -38,8 +35,8 @@ type lane struct {
 
 const (
 	patience = time.Millisecond
-	// mostCommands gather, and then go at once: the last of them still has its reply in time when the server is slow.
-	mostCommands = 1600
+	// mostRequests gather, and then go at once: the last of them still has its reply in time when the server is slow.
+	mostRequests = 400
 	// mostResult is how many bytes of an answer that is to be kept travel with others.
 	mostResult = 64 << 10
 	// sendLimit is for how long a reply is waited for, give or take sendSlack.
@@ -58,74 +55,47 @@ func newNode(rdb redis.UniversalClient) *node {
 		client.Options().ContextTimeoutEnabled = true
 		client.Options().MaxRetries = 0 // else a release whose reply was lost looks like a loss
 	}
-	n := &node{client: client, hooks: client == rdb, lanes: make([]lane, 2)}
-	for i := range n.lanes {
-		l := &n.lanes[i]
-		l.enough = time.AfterFunc(patience, func() {
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			l.next()
-		})
-	}
+	n := &node{client: client, hooks: client == rdb}
+	n.enough = time.AfterFunc(patience, func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.next()
+	})
 	return n
 }
 
-// request is what one method of the store asks, in one trip or more.
-type request struct {
-	ctx   context.Context // for its values: it does not end
-	until time.Time       // it has to be answered by then
-	keys  names
-
-	anywhere bool // a Cluster's client is to find the server
-	last     bool // it is not sent again, and has all the time that is left: far away a new connection takes longer than sendLimit
-	lost     bool // a reply was: what it would have answered may have been carried out, or may be yet
-	took     bool // it has taken the key, though it may fail yet
-	seen     bool // by hooks, perhaps, which may keep its commands
-
-	behind []redis.Cmder // what the server is to carry out behind each command or row of them
-	wait   time.Duration // for how long that may take; such a request travels alone
-	large  bool          // so does this one: others would be late with it, and lost if the server breaks off at its size
-}
-
-func newRequest(ctx context.Context, keys names) request {
-	return request{ctx: ctx, until: time.Now().Add(driver.TripLimit - 10*time.Millisecond), keys: keys}
-}
-
-// trip is one pipeline: the commands of one caller or more.
+// trip is one pipeline: the requests of one caller or more.
 type trip struct {
-	commands []redis.Cmder
+	requests []*request
 	until    time.Time     // when it is given up; zero: after sendLimit
 	turn     chan struct{} // tells the first caller, who makes the trip, that he may; nil: at once
-	done     chan struct{} // closed when the replies are there; nil when nobody else waits for them
+	done     chan struct{} // closed when the replies are there; nil when nobody else can wait for them
 	err      error         // why there are none
 }
 
-// send has the server carry out commands, and returns when each of them has a reply, or an error of its own. The error says why there
-// are none; commands must not be looked at then.
-func (n *node) send(r *request, commands []redis.Cmder) (err error) {
-	commands = append(commands, r.behind...)
-	r.seen = r.seen || n.hooks || n.alone
-	switch {
-	case n.alone:
-		err = n.sendAlone(r, commands)
-	case r.wait > 0 || r.large:
-		limit := time.Until(r.until)
-		if !r.large { // which may take long on its way
-			limit = min(limit, sendLimit+r.wait)
-		}
-		ctx, cancel := context.WithTimeout(r.ctx, limit)
-		defer cancel()
-		err = exchange(ctx, n.client, commands)
-	default:
-		err = n.sendTogether(r, commands)
+// send has the server carry out r, and returns when each of its commands has a reply, or an error of its own. The error says why
+// there are none; the commands must not be looked at then.
+func (n *node) send(r *request) (err error) {
+	if n.alone || r.wait > 0 || r.large {
+		err = n.sendAlone(r)
+	} else {
+		err = n.sendTogether(r)
 	}
-	r.lost = r.lost || err != nil && lost(err)
+	r.lost = r.lost || lost(err)
 	return err
 }
 
-func (n *node) sendAlone(r *request, commands []redis.Cmder) error {
-	ctx, cancel := context.WithDeadline(r.ctx, r.until)
+func (n *node) sendAlone(r *request) error {
+	limit := time.Until(r.until)
+	if r.wait > 0 && !n.alone { // there is time to send it again
+		limit = min(limit, sendLimit+r.wait)
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, limit)
 	defer cancel()
+	commands := pack(r)
+	if !n.alone {
+		return exchange(ctx, n.client, commands)
+	}
 	done := make(chan error, 1)
 	go func() { done <- exchange(ctx, n.client, commands) }()
 	select {
@@ -136,14 +106,13 @@ func (n *node) sendAlone(r *request, commands []redis.Cmder) error {
 	}
 }
 
-func (n *node) sendTogether(r *request, commands []redis.Cmder) error {
-	l := &n.lanes[r.keys.slot%len(n.lanes)]
-	l.mu.Lock()
-	t, first := l.join(commands)
+func (n *node) sendTogether(r *request) error {
+	n.mu.Lock()
+	t, first := n.join(r)
 	if r.last && r.until.After(t.until) {
 		t.until = r.until
 	}
-	l.mu.Unlock()
+	n.mu.Unlock()
 	if !first {
 		<-t.done
 		return t.err
@@ -153,17 +122,17 @@ func (n *node) sendTogether(r *request, commands []redis.Cmder) error {
 		<-t.turn
 		values = context.Background() // others may have joined
 	}
-	l.mu.Lock()
-	ctx := l.limited(t)
-	l.mu.Unlock()
+	n.mu.Lock()
+	ctx := n.limited(t)
+	n.mu.Unlock()
 	if n.hooks {
 		ctx = valued{ctx, values}
 	}
-	t.err = exchange(ctx, n.client, t.commands)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.away == t {
-		l.next()
+	t.err = exchange(ctx, n.client, pack(t.requests...))
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.away == t {
+		n.next()
 	}
 	if t.done != nil {
 		close(t.done)
@@ -171,50 +140,46 @@ func (n *node) sendTogether(r *request, commands []redis.Cmder) error {
 	return t.err
 }
 
-// join returns the trip on which commands go, and whether the caller is the first and makes it. l is locked, as in what follows.
-func (l *lane) join(commands []redis.Cmder) (t *trip, first bool) {
-	if l.away == nil {
-		l.away = &trip{commands: commands}
-		return l.away, true
+// join returns the trip on which r goes, and whether its caller is the first and makes it. n is locked, as in what follows.
+func (n *node) join(r *request) (t *trip, first bool) {
+	if n.away == nil {
+		n.away = &trip{requests: []*request{r}}
+		return n.away, true
 	}
-	if l.gathered == nil {
-		l.gathered = &trip{commands: commands, turn: make(chan struct{})}
-		l.enough.Reset(patience)
-		return l.gathered, true
+	if n.gathered == nil {
+		n.gathered = &trip{requests: []*request{r}, turn: make(chan struct{}), done: make(chan struct{})}
+		n.enough.Reset(patience)
+		return n.gathered, true
 	}
-	t = l.gathered
-	t.commands = append(t.commands, commands...)
-	if t.done == nil {
-		t.done = make(chan struct{})
-	}
-	if len(t.commands) >= mostCommands {
-		l.next()
+	t = n.gathered
+	if t.requests = append(t.requests, r); len(t.requests) >= mostRequests {
+		n.next()
 	}
 	return t, false
 }
 
 // next has nobody wait for the trip that is away any more: those who have gathered follow.
-func (l *lane) next() {
-	l.away, l.gathered = l.gathered, nil
-	if l.away != nil {
-		close(l.away.turn)
+func (n *node) next() {
+	n.away, n.gathered = n.gathered, nil
+	if n.away != nil {
+		close(n.away.turn)
 	}
 }
 
 // limited returns a context for t that ends in sendLimit, about, unless t has a time of its own. The trips of some ms share one, for a
 // timer each takes 5 % of a lock's time.
-func (l *lane) limited(t *trip) context.Context {
+func (n *node) limited(t *trip) context.Context {
 	if !t.until.IsZero() {
 		ctx, cancel := context.WithDeadline(context.Background(), t.until)
 		context.AfterFunc(ctx, cancel)
 		return ctx
 	}
-	if now := time.Now(); l.limit == nil || now.After(l.newest) {
+	if now := time.Now(); n.limit == nil || now.After(n.newest) {
 		ctx, cancel := context.WithTimeout(context.Background(), sendLimit+sendSlack)
 		context.AfterFunc(ctx, cancel) // not before: a caller would be told that somebody has cancelled
-		l.limit, l.newest = ctx, now.Add(sendSlack)
+		n.limit, n.newest = ctx, now.Add(sendSlack)
 	}
-	return l.limit
+	return n.limit
 }
 
 // valued is a context with the values of another, such as the trace for the client's hooks.
@@ -224,6 +189,40 @@ type valued struct {
 }
 
 func (v valued) Value(key any) any { return v.values.Value(key) }
+
+// pack returns the pipeline for requests, and tells each which commands are its own.
+func pack(requests ...*request) []redis.Cmder {
+	slices.SortStableFunc(requests, byBatch)
+	pipeline := make([]redis.Cmder, 0, 2*len(requests)+2)
+	for rest := requests; len(rest) > 0; {
+		first, n, before := rest[0], 1, len(pipeline)
+		for n < len(rest) && first.batch != single && byBatch(first, rest[n]) == 0 && first.action == rest[n].action {
+			n++
+		}
+		pipeline = first.action.add(pipeline, rest[:n])
+		for i, r := range rest[:n] {
+			r.commands, r.index, r.of = pipeline[before:], i, n
+		}
+		rest = rest[n:]
+	}
+	before := len(pipeline)
+	for _, r := range requests {
+		if r.check != nil && len(pipeline) == before {
+			pipeline = append(pipeline, r.check()...)
+		}
+		r.checks = pipeline[before:]
+	}
+	return pipeline
+}
+
+// byBatch sorts those next to each other that can share their commands: with one counter they have one prefix, and on a Cluster one
+// slot. Single requests stay in the order in which they came.
+func byBatch(a, b *request) int {
+	if a.batch != b.batch || a.batch == single {
+		return cmp.Compare(a.batch, b.batch)
+	}
+	return cmp.Or(cmp.Compare(a.counter, b.counter), cmp.Compare(a.ttl, b.ttl))
+}
 
 // exchange sends commands as one pipeline and reads the replies. An error means that some are missing.
 func exchange(ctx context.Context, client redis.UniversalClient, commands []redis.Cmder) (err error) {

@@ -42,7 +42,7 @@ const (
 
 // Watch implements driver.Backend.
 func (s *Store) Watch(key driver.Key, wake func(turn string)) (stop func()) {
-	return s.watch.join(namesOf(key, "line").companion, &wake)
+	return s.watch.join(namesOf(key).companion("line"), &wake)
 }
 
 func (w *watcher) join(name string, wake *func(string)) (stop func()) {

@@ -27,7 +27,7 @@ func Redis(clients []redis.UniversalClient) (nodes []Node) {
 	return nodes
 }
 
-// server is a Node on Redis. Behind each hold that it grants it is asked for the marker of its memory, and for the name of the history
+// server is a Node on Redis. Behind the holds of each trip it is asked for the marker of its memory, and for the name of the history
 // that its writes are in. There is one quarantine in a life: who has seen that it is over need not ask for it again.
 type server struct {
 	*redisstore.Store
@@ -46,12 +46,11 @@ var script string
 func (s *server) Name() string { return s.name }
 
 func (s *server) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	replication := redis.NewStringCmd(ctx, "INFO", "replication")
-	marker := redis.NewStringCmd(ctx, "GET", markerKey)
-	grant, err := s.AcquireAnd(ctx, h, replication, marker)
+	grant, checks, err := s.AcquireAnd(ctx, h, checkMemory)
 	if err != nil {
 		return grant, err
 	}
+	replication, marker := checks[0].(*redis.StringCmd), checks[1].(*redis.StringCmd)
 	history, _, _ := strings.Cut(marker.Val(), " ")
 	if marker.Val() == s.marker.Load() && strings.Contains(replication.Val(), "master_replid:"+history+"\r") {
 		return grant, err
@@ -64,6 +63,11 @@ func (s *server) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, erro
 		err = &driver.QuarantineError{RetryAfter: m.Quarantine}
 	}
 	return grant, err
+}
+
+func checkMemory() []redis.Cmder {
+	ctx := context.Background()
+	return []redis.Cmder{redis.NewStringCmd(ctx, "INFO", "replication"), redis.NewStringCmd(ctx, "GET", markerKey)}
 }
 
 // Recall implements Node.

@@ -1,14 +1,14 @@
 -- Grants a hold of any kind, or tells who is in the way. Who is refused and waits takes a place in line.
 --
 -- KEYS  the lock, its line, the fence counter
--- ARGV  who (its value), kind, ttl in ms, limit, turn or "", 1 if it is fair, owner of the hold in which to take part or "", its fence
+-- ARGV  who (its value), its fence or 0, ttl in ms, kind, limit, turn or "", 1 if it is fair, owner of the hold in which to take part or ""
 -- Returns {"held", fence, 1 if the clock is behind it}; {"refused", value, ms left}; {"gone"} or {"taken"}, for one that would take
 --       part; {"conflict"}; {"counter"} when the fence counter is not to be believed
 local lock, line, counter = KEYS[1], KEYS[2], KEYS[3]
 -- include remember.lua
 -- include common.lua
-local who, kind, ttl, limit = ARGV[1], ARGV[2], tonumber(ARGV[3]), tonumber(ARGV[4])
-local turn, fair, join, fence = ARGV[5], ARGV[6] == '1', ARGV[7], tonumber(ARGV[8])
+local who, fence, ttl, kind = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
+local limit, turn, fair, join = tonumber(ARGV[5]), ARGV[6], ARGV[7] == '1', ARGV[8]
 local place = kind .. ' ' .. turn
 local at = look()
 
@@ -56,7 +56,7 @@ local function takePart()
       return { 'held', fence }
     end
   end
-  return { (not at.kind or at.kind == 'done') and 'gone' or 'taken' }
+  return { missing(at) }
 end
 
 local function refuse()

@@ -50,6 +50,11 @@ local function holds(who, at)
   return who == at.value
 end
 
+-- What is said to who is none.
+local function missing(at)
+  return (not at.kind or at.kind == 'done') and 'gone' or 'taken'
+end
+
 -- Gives a holder ms from now on, unless it has more.
 local function prolong(who, at, ms)
   if at.set then

@@ -1,26 +1,27 @@
--- Gives a holder more time. It brings back nothing that has ended, and never shortens.
+-- Gives holders more time, each by itself. It brings back nothing that has ended, and never shortens.
 --
--- KEYS  the lock, its line, the fence counter
--- ARGV  who, ttl in ms, the last fence under the hold
--- Returns {"held"}, {"gone"}, or {"taken"} (by another)
-local lock, line, counter = KEYS[1], KEYS[2], KEYS[3]
-local who, ttl, fence = ARGV[1], ARGV[2], ARGV[3]
+-- KEYS  the locks, their lines, the fence counter
+-- ARGV  for each lock who; the last fence under the holds, ttl in ms
+-- Returns "held" if all are, or for each lock {"held"}, {"gone"}, or {"taken"} (by another)
+local n, counter = (#KEYS - 1) / 2, KEYS[#KEYS]
+local fence, ttl = ARGV[n + 1], ARGV[n + 2]
+local lock, line
 -- include remember.lua
-
--- Nearly always it is one holder's.
-if redis.pcall('GET', lock) == who then
-  if redis.call('PTTL', lock) < tonumber(ttl) then
-    redis.call('PEXPIRE', lock, ttl)
-  end
-  remember(fence)
-  return 'held'
-end
-
 -- include common.lua
-local at = look()
-if not holds(who, at) then
-  return { (not at.kind or at.kind == 'done') and 'gone' or 'taken' }
+
+local answers, held = {}, 0
+for i = 1, n do
+  lock = KEYS[i]
+  local who = ARGV[i]
+  local at = redis.pcall('GET', lock) == who and { value = who } or look() -- nearly always it is one holder's
+  if holds(who, at) then
+    prolong(who, at, ttl)
+    answers[i], held = { 'held' }, held + 1
+  else
+    answers[i] = { missing(at) }
+  end
 end
-prolong(who, at, ttl)
-remember(fence)
-return 'held'
+if held > 0 then
+  remember(fence)
+end
+return held == n and 'held' or answers

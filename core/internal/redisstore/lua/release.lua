@@ -1,59 +1,80 @@
--- Ends a hold, and a place in line. The first who waits is told that it is his turn.
+-- Ends holds, and a place in line. The first who waits for each lock is told that it is his turn.
 --
--- KEYS  the lock, its line, the fence counter
--- ARGV  who, the last fence under the hold, and if they are needed: "exclusive <turn>", as in line; what is to keep others out when the
---       work is done, or ""; for how many ms; "late" if also when the hold has ended
--- Returns {"held", "gone" or "taken" (by another); 1 if somebody waits}
+-- KEYS  the locks, their lines, the fence counter
+-- ARGV  for each lock who; the last fence under the holds; for how many ms others are kept out. For a single lock, if they are needed:
+--       "exclusive <turn>", as in line; what is to keep others out, for the work is done; 1 if also when the hold has ended
+-- Returns "held" if all were and nobody waits, or for each lock {"held", "gone" or "taken" (by another); 1 if somebody waits}
 --
 -- Each way begins with a command that a full server still allows, for then it allows what follows as well.
-local lock, line, counter = KEYS[1], KEYS[2], KEYS[3]
-local who, fence, place, done, keep, late = ARGV[1], ARGV[2], ARGV[3] or '', ARGV[4] or '', ARGV[5], ARGV[6] == 'late'
+local n, counter = (#KEYS - 1) / 2, KEYS[#KEYS]
+local fence, keep, place, done, late = ARGV[n + 1], ARGV[n + 2], ARGV[n + 3] or '', ARGV[n + 4], ARGV[n + 5] == '1'
 -- include remember.lua
 
-local alone = redis.pcall('GET', lock) == who -- as nearly always
-if alone and done == '' then
-  redis.call('DEL', lock)
-elseif alone then
-  redis.call('PEXPIRE', lock, keep)
-  redis.call('SET', lock, done, 'PX', keep)
+-- Nearly always a lock is its one holder's, and nobody waits.
+local found, own = n == 1 and { redis.pcall('GET', KEYS[1]) } or redis.call('MGET', unpack(KEYS, 1, n)), {}
+for i = 1, n do
+  if found[i] == ARGV[i] then
+    own[#own + 1] = KEYS[i]
+  end
 end
-if alone and redis.call('EXISTS', line) == 0 then
+if own[1] and done then
+  redis.call('PEXPIRE', own[1], keep)
+  redis.call('SET', own[1], done, 'PX', keep)
+elseif own[1] then
+  redis.call('DEL', unpack(own))
+end
+if #own == n and redis.call('EXISTS', unpack(KEYS, n + 1, 2 * n)) == 0 then
   remember(fence)
   return 'held'
 end
 
+local lock, line
 -- include common.lua
-local answer, free = 'held', true -- free: others may have the key now, or learn that the work is done
-if not alone then
+
+-- Ends a hold beside others, or one that is over. Returns the answer, and whether others may have the key now or learn that the work is done.
+local function leave(who)
   local at = look()
-  local again = done ~= '' and (done == at.value or at.done and call('ZSCORE', lock, done)) -- the same release has come before
   if holds(who, at) then
     call('ZREMRANGEBYSCORE', lock, -now, now)
-    free = at.count == 1 or at.kind == 'limited' or at.value == who -- the rest may end sooner than whoever waits was told
-    if done ~= '' then
+    if done then
       call('ZADD', lock, -(now + keep), done)
       prolong(done, {}, keep)
     end
     call('ZREM', lock, who) -- last: where a slot leaves, a key that is gone cannot be touched any more
-  elseif late and (not at.kind or at.kind == 'done') then -- where another has done the work as well, his answer stays
+    return 'held', at.count == 1 or at.kind == 'limited' or at.value == who -- the rest may end sooner than whoever waits was told
+  elseif late and missing(at) == 'gone' then -- where another has done the work as well, his answer stays
     keep = math.max(keep, at.left or 0)
     call('PEXPIRE', lock, keep)
     call('SET', lock, at.kind and at.value or done, 'PX', keep)
-  elseif not again then
-    answer = (not at.kind or at.kind == 'done') and 'gone' or 'taken'
-    free = at.set and not at.kind and call('DEL', lock) == 1 -- the time of all in it was over, and nobody has told
+  elseif not (done and (done == at.value or at.done and call('ZSCORE', lock, done))) then -- else the same release has come before
+    return missing(at), at.set and not at.kind and call('DEL', lock) == 1 -- the time of all in it was over, and nobody has told
   end
+  return 'held', true
 end
-remember(fence)
 
-local left = call('ZREM', line, place, '-' .. place) > 0
-local first = waiting(1)[1]
-if first and (free or left) then
-  -- It is his turn, for a second: he may be dead. All may come to learn that the work is done, and readers always.
-  if (call('ZSCORE', line, '-' .. first) or 0) + 0 < -(now + 1000) then
-    redis.pcall('ZADD', line, -(now + 1000), '-' .. first)
+-- Gives up the place in line, and calls who is first. Returns 1 if somebody waits.
+local function callNext(free)
+  local left = call('ZREM', line, place, '-' .. place) > 0
+  local first = waiting(1)[1]
+  if first and (free or left) then
+    -- It is his turn, for a second: he may be dead. All may come to learn that the work is done, and readers always.
+    if (call('ZSCORE', line, '-' .. first) or 0) + 0 < -(now + 1000) then
+      redis.pcall('ZADD', line, -(now + 1000), '-' .. first)
+    end
+    local kind, turn = match(first, '^(%a+) (.*)$')
+    redis.pcall('PUBLISH', line, (done or kind == 'shared') and '' or turn) -- who may not publish does without
   end
-  local kind, turn = match(first, '^(%a+) (.*)$')
-  redis.pcall('PUBLISH', line, (done ~= '' or kind == 'shared') and '' or turn) -- who may not publish does without
+  return first and 1 or 0
 end
-return { answer, first and 1 or 0 }
+
+local answers = {}
+for i = 1, n do
+  lock, line = KEYS[i], KEYS[n + i]
+  local answer, free = 'held', true
+  if found[i] ~= ARGV[i] then
+    answer, free = leave(ARGV[i])
+  end
+  remember(fence)
+  answers[i] = { answer, callNext(free) }
+end
+return answers

@@ -6,7 +6,8 @@
 -- good for as long as the lock is that end.
 --
 -- KEYS  the lock, the record, the fence counter
--- ARGV and answers are those of the script that is called like the action: acquire.lua, extend.lua, release.lua, inspect.lua
+-- ARGV and answers are those of the script that is called like the action: acquire.lua, extend.lua, release.lua, inspect.lua,
+-- for one lock
 local lock, record, counter = KEYS[1], KEYS[2], KEYS[3]
 -- include remember.lua
 -- include common.lua
@@ -31,7 +32,8 @@ local function holder()
   return theirs == text and who or text, ends - now
 end
 
-local who, held, left = ARGV[1], holder()
+local who, fence, ttl = ARGV[1], ARGV[2], tonumber(ARGV[3])
+local held, left = holder()
 
 local function write(who, ms)
   if held then
@@ -46,26 +48,26 @@ local gone = { (not held or match(held, '^latchkit done')) and 'gone' or 'taken'
 if held == 'conflict' and (action == 'acquire' or action == 'inspect') then
   return { 'conflict' }
 elseif action == 'acquire' then
-  local last, ttl = lastFence(), tonumber(ARGV[3])
+  local last = lastFence()
   if held and held ~= who then
     return { 'refused', held, math.max(left, 1) }
   elseif not last then
     return { 'counter' }
   end
   write(who, math.max(left or 0, ttl))
-  local fence = math.max(micros, last + 1)
+  fence = math.max(micros, last + 1)
   remember(fence)
   return { 'held', fence, fence > micros }
 elseif action == 'extend' then
   if held ~= who then
     return gone
-  elseif left < tonumber(ARGV[2]) then
-    write(who, ARGV[2])
+  elseif left < ttl then
+    write(who, ttl)
   end
-  remember(ARGV[3])
+  remember(fence)
   return { 'held' }
 elseif action == 'release' then
-  local fence, done, keep, late = ARGV[2], ARGV[4] or '', ARGV[5], ARGV[6] == 'late'
+  local keep, done, late = ttl, ARGV[5] or '', ARGV[6] == '1'
   if late and match(held or '', '^latchkit done') then
     done = held -- another has done the work as well, and his answer stays
     keep = math.max(keep, left)
@@ -79,7 +81,7 @@ elseif action == 'release' then
   end
   remember(fence)
   return { 'held' }
-elseif ARGV[1] == 'force' then
+elseif ARGV[4] == 'force' then
   if held then
     call('DEL', lock, record)
   end

@@ -1,0 +1,234 @@
+package redisstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/internal/redisstore"
+	"github.com/latchkit/latchkit/internal/redistest"
+)
+
+// call is one of a store, with what is expected of it.
+type call func(t *testing.T, s *redisstore.Store)
+
+// inOneTrip has the calls meet, in their order, behind a trip that is held up. They do so on a busy machine too, for the store's clock
+// stands still meanwhile.
+func inOneTrip(t *testing.T, rdb *redis.Client, calls ...call) {
+	t.Helper()
+	hook := &outside{rdb: rdb, work: make(chan func()), done: make(chan bool)}
+	defer close(hook.work)
+	go func() {
+		for f := range hook.work {
+			f()
+			hook.done <- true
+		}
+	}()
+	front := redis.NewClient(&redis.Options{ContextTimeoutEnabled: true, MaxRetries: -1})
+	defer front.Close()
+	front.AddHook(hook)
+	synctest.Test(t, func(t *testing.T) {
+		hook.gate = make(chan bool)
+		store := redisstore.New(front)
+		var all sync.WaitGroup
+		all.Go(func() { store.Do(t.Context(), redis.NewCmd(t.Context(), "PING")) })
+		for _, call := range calls {
+			synctest.Wait()
+			all.Go(func() { call(t, store) })
+		}
+		synctest.Wait()
+		close(hook.gate)
+		all.Wait()
+	})
+}
+
+// outside is a hook that has another client carry out all commands once the gate is open, outside of the test's own time.
+type outside struct {
+	rdb        *redis.Client
+	work       chan func()
+	done, gate chan bool
+}
+
+func (o *outside) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (o *outside) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { return o.process(ctx, []redis.Cmder{cmd}) }
+}
+func (o *outside) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return o.process
+}
+
+func (o *outside) process(_ context.Context, cmds []redis.Cmder) (err error) {
+	<-o.gate
+	o.work <- func() {
+		pipe := o.rdb.Pipeline()
+		pipe.BatchProcess(context.Background(), cmds...)
+		_, err = pipe.Exec(context.Background())
+	}
+	<-o.done
+	return err
+}
+
+func acquiring(h driver.Hold, outcome error) call {
+	return func(t *testing.T, s *redisstore.Store) {
+		_, err := s.Acquire(t.Context(), h)
+		want(t, err, outcome)
+	}
+}
+
+func extending(h driver.Hold, ttl time.Duration, outcome error) call {
+	return func(t *testing.T, s *redisstore.Store) {
+		h.TTL = ttl
+		_, err := s.Extend(t.Context(), h)
+		want(t, err, outcome)
+	}
+}
+
+func releasing(h driver.Hold, awaited bool, outcome error) call {
+	return func(t *testing.T, s *redisstore.Store) {
+		others, err := s.Release(t.Context(), h, driver.After{})
+		if want(t, err, outcome); others != awaited {
+			t.Errorf("others wait for %s: %v", h.Key, others)
+		}
+	}
+}
+
+// Callers that meet share commands, and each is told what has become of his own lock.
+func TestCallersThatMeet(t *testing.T) {
+	t.Parallel()
+	ctx, rdb := t.Context(), redistest.Start(t).Client()
+	store := open(t, rdb)
+	a, b, long, rival := hold("a"), hold("b"), hold("long"), hold("taken")
+	long.TTL, rival.TTL, rival.Fingerprint = time.Hour, 2*time.Hour, "the rival's"
+	acquire(t, store, rival)
+	lives := func(key string, ttl time.Duration) {
+		t.Helper()
+		if left := rdb.PTTL(ctx, key).Val(); left > ttl || left < ttl/2 {
+			t.Errorf("%s lives for %v, want %v", key, left, ttl)
+		}
+	}
+	inOneTrip(t, rdb, acquiring(a, nil), acquiring(long, nil), acquiring(hold("a"), driver.ErrNotAcquired), func(t *testing.T, s *redisstore.Store) {
+		_, err := s.Acquire(t.Context(), hold("taken"))
+		if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || busy.Fingerprint != rival.Fingerprint || busy.RetryAfter < time.Hour {
+			t.Errorf("beside the rival: %#v", err)
+		}
+	}, acquiring(b, nil))
+	if n := calls(rdb, "mget"); n != 3 {
+		t.Errorf("%d MGETs, want the rival's and one for each TTL", n)
+	}
+	lives("b", time.Minute)
+	lives("long", time.Hour)
+
+	for range 2 { // the first time the server does not know the script
+		inOneTrip(t, rdb, extending(hold("gone"), 10*time.Minute, driver.ErrGone), extending(a, 10*time.Minute, nil), extending(b, 5*time.Hour, nil),
+			extending(hold("taken"), 5*time.Hour, driver.ErrTaken), extending(long, 10*time.Minute, nil))
+	}
+	lives("a", 10*time.Minute)
+	lives("b", 5*time.Hour)
+	lives("long", time.Hour)
+	lives("taken", 2*time.Hour)
+
+	_, err := store.Acquire(ctx, waiting(hold("b")))
+	want(t, err, driver.ErrNotAcquired)
+	must(t, release(store, long))
+	scripts := calls(rdb, "evalsha")
+	inOneTrip(t, rdb, acquiring(hold("c"), nil), releasing(hold("taken"), false, driver.ErrTaken), releasing(a, false, nil), releasing(b, true, nil),
+		releasing(hold("gone"), false, driver.ErrGone), acquiring(hold("a"), nil))
+	if n := calls(rdb, "evalsha") - scripts; n != 1 || rdb.Exists(ctx, "b").Val() != 0 {
+		t.Errorf("%d scripts, want one that frees b", n)
+	}
+	must(t, release(store, rival))
+}
+
+// The greatest fence of releases that meet is remembered. While it is ahead of the clock a lock still takes one trip.
+func TestFencesOfReleasesThatMeet(t *testing.T) {
+	t.Parallel()
+	rdb := redistest.Start(t).Client()
+	store := open(t, rdb)
+	must(t, release(store, acquire(t, store, hold("warm"))))
+	a, b, c := acquire(t, store, hold("a")), acquire(t, store, hold("b")), acquire(t, store, hold("c"))
+	b.Fence += time.Hour.Microseconds()
+	inOneTrip(t, rdb, releasing(a, false, nil), releasing(b, false, nil), releasing(c, false, nil))
+	if left := rdb.Keys(t.Context(), "*").Val(); len(left) != 1 {
+		t.Errorf("%q are left, want one counter", left)
+	}
+	if next := acquire(t, store, hold("b")); next.Fence <= b.Fence {
+		t.Errorf("fence %d after %d", next.Fence, b.Fence)
+	}
+	eventually(t, "a lock without a try in vain", func() bool {
+		before := calls(rdb, "mget")
+		acquire(t, store, hold(driver.NewOwner()))
+		return calls(rdb, "mget") == before
+	})
+}
+
+// What is wrong with one key concerns nobody else of its trip.
+func TestABadKeyAmongOthers(t *testing.T) {
+	t.Parallel()
+	ctx, s := t.Context(), redistest.Start(t)
+	admin, rdb := s.Client(), as(t, s, "user", "+@all", "~ok*", "~latchkit~*", "&*")
+	store, good, denied := open(t, admin), hold("ok"), hold("denied")
+	inOneTrip(t, rdb, acquiring(denied, driver.ErrDenied), acquiring(good, nil))
+	inOneTrip(t, rdb, extending(denied, time.Hour, driver.ErrDenied), extending(good, time.Hour, nil))
+	inOneTrip(t, rdb, releasing(denied, false, driver.ErrDenied), releasing(good, false, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
+
+	good, broken := acquire(t, store, hold("ok")), acquire(t, store, hold("ok, but its line"))
+	store.Acquire(ctx, waiting(hold(broken.Key.Name)))
+	must(t, admin.Set(ctx, admin.Keys(ctx, "latchkit~line*").Val()[0], "is none", 0).Err())
+	inOneTrip(t, rdb, releasing(broken, false, driver.ErrConflict), releasing(good, false, nil))
+	if left := admin.Keys(ctx, "ok*").Val(); len(left) > 0 {
+		t.Errorf("%q are left", left)
+	}
+}
+
+// Fair callers stand in line as they came, whoever travels with them.
+func TestFairCallersThatMeet(t *testing.T) {
+	t.Parallel()
+	rdb := redistest.Start(t).Client()
+	store := open(t, rdb)
+	acquire(t, store, waiting(hold("k")))
+	var all []call
+	for i := range 20 {
+		h := hold("k")
+		h.Fair, h.Turn, h.TTL = true, fmt.Sprint(i), time.Hour/time.Duration(i+1)
+		all = append(all, acquiring(hold(fmt.Sprint("other", i)), nil), acquiring(h, driver.ErrNotAcquired))
+	}
+	inOneTrip(t, rdb, all...)
+	for i, place := range rdb.ZRange(t.Context(), rdb.Keys(t.Context(), "latchkit~line*").Val()[0], -20, -1).Val() {
+		if !strings.HasSuffix(place, fmt.Sprint(" ", i)) {
+			t.Errorf("%q stands at place %d", place, i)
+		}
+	}
+}
+
+// Clients that know of a Cluster and those that do not use the same fence counters, from their first trip on.
+func TestFencesOfAnUnknownCluster(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 1, 0)
+	plain := cluster.Nodes()[0].Client()
+	a, b := hold("a"), hold("b")
+	inOneTrip(t, plain, acquiring(a, nil), acquiring(b, nil))
+	inOneTrip(t, plain, releasing(a, false, nil), releasing(b, false, nil), releasing(hold("c"), false, driver.ErrGone))
+
+	type wrapper struct{ redis.UniversalClient }
+	for _, prefix := range []string{"", "shop:", "{shop}"} {
+		last := int64(0)
+		for _, rdb := range []redis.UniversalClient{cluster.Client(), plain, wrapper{cluster.Client()}, cluster.Client()} {
+			store, h := open(t, rdb), hold("k")
+			h.Key.Prefix = prefix
+			if h = acquire(t, store, h); h.Fence <= last {
+				t.Errorf("prefix %q, %T: fence %d after %d", prefix, rdb, h.Fence, last)
+			}
+			h.Fence += time.Hour.Microseconds()
+			last = h.Fence
+			must(t, release(store, h))
+		}
+	}
+}
