@@ -145,35 +145,26 @@ type carried struct {
 
 type carriedKey struct{}
 
-// carriedFor returns the hold of another process on whose behalf ctx runs, when it is one of key.
-func carriedFor(ctx context.Context, key string) *carried {
+// takePart has c ask for a part in the hold of another process on whose behalf it runs, if there is one.
+func (c *caller) takePart() error {
 	if ownerCounts.accepted.Load() == 0 {
 		return nil // nothing was ever carried, so there is nothing to look for
 	}
-	first, _ := ctx.Value(carriedKey{}).(*carried)
-	if first == nil {
-		return nil
-	}
-	for c := first; c != nil; c = c.next {
-		if c.name == key {
-			return c
+	first, _ := c.ctx.Value(carriedKey{}).(*carried)
+	for held := first; held != nil; held = held.next {
+		if held.name != c.Key.String() {
+			continue
 		}
-	}
-	ownerCounts.foreign.Add(1)
-	return nil
-}
-
-// takePart has c ask for a part in the hold of another process on whose behalf it runs, if there is one.
-func (c *caller) takePart() error {
-	carried := carriedFor(c.ctx, c.Key.String())
-	if carried == nil {
+		if err := c.within(held.kind); err != nil {
+			return err
+		}
+		c.Kind, c.Limit, c.Fair, c.Replicas, c.wait = held.kind, 0, false, 0, 0
+		c.Join, c.Fence = held.owner, held.fence
 		return nil
 	}
-	if err := c.within(carried.kind); err != nil {
-		return err
+	if first != nil {
+		ownerCounts.foreign.Add(1)
 	}
-	c.Kind, c.Limit, c.Fair, c.Replicas, c.wait = carried.kind, 0, false, 0, 0
-	c.Join, c.Fence = carried.owner, carried.fence
 	return nil
 }
 
