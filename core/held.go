@@ -98,8 +98,9 @@ func (locks *Locks) Losses() []LostLease {
 
 const maxLosses = 100
 
-// lostOne keeps a loss for those who ask afterwards, and logs it. mu is locked.
-func (locks *Locks) lostOne(lost LostLease) {
+// lostOne keeps the loss of h for those who ask afterwards, and logs it. mu is locked.
+func (locks *Locks) lostOne(h *hold, reason string) {
+	lost := LostLease{HeldLease: h.describe(), At: time.Now(), Reason: reason}
 	if len(locks.losses) == maxLosses {
 		locks.losses = slices.Delete(locks.losses, 0, 1)
 	}

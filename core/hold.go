@@ -161,8 +161,7 @@ func (h *hold) lose(reason string, why error) {
 	if h.over() {
 		return
 	}
-	locks := h.line.locks
-	locks.lostOne(LostLease{HeldLease: h.describe(), At: time.Now(), Reason: reason})
+	h.line.locks.lostOne(h, reason)
 	h.lost = why
 	for _, lease := range h.leases {
 		lease.end(why)

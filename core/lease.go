@@ -293,7 +293,7 @@ func (h *hold) giveBack(ctx context.Context, news int) error {
 	locks.mu.Lock()
 	defer locks.unlock()
 	if errors.Is(err, ErrDenied) {
-		locks.lostOne(LostLease{HeldLease: h.describe(), At: time.Now(), Reason: "denied"})
+		locks.lostOne(h, "denied")
 	}
 	l.trips--
 	if h.Kind == Exclusive {
@@ -305,7 +305,7 @@ func (h *hold) giveBack(ctx context.Context, news int) error {
 		l.cleanUp(&cleanup{hold: h.Hold, after: *h.after, keeps: h, silent: time.Now()})
 	case errors.Is(err, ErrLost):
 		cause, reason = err, reasonOf(err)
-		locks.lostOne(LostLease{HeldLease: h.describe(), At: time.Now(), Reason: reason})
+		locks.lostOne(h, reason)
 		h.remove()
 		h.lost, h.complete = err, false
 		h.keepLate()
