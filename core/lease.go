@@ -189,14 +189,10 @@ func (l *Lease) bind() error {
 // check returns why the lease is not held, or nil. mu is locked.
 func (l *Lease) check() error {
 	if l.released {
-		return l.notHeld()
+		return fmt.Errorf("%w: %s was released before", ErrNotHeld, driver.Quote(l.Key()))
 	}
 	l.hold.line.expire()
 	return l.hold.lost
-}
-
-func (l *Lease) notHeld() error {
-	return fmt.Errorf("%w: %s was released before", ErrNotHeld, driver.Quote(l.Key()))
 }
 
 // Release gives the lock back. It works when ctx is already dead, takes 2 s at most, and stops renewal first.
@@ -240,11 +236,10 @@ func (l *Lease) release(ctx context.Context, after driver.After) error {
 	}
 	locks, h := l.locks, l.hold
 	locks.mu.Lock()
-	if l.released {
-		defer locks.unlock()
-		return l.notHeld()
+	if err := l.check(); l.released { // one that was lost is released all the same
+		locks.unlock()
+		return err
 	}
-	h.line.expire()
 	l.released = true
 	l.end(ErrReleased)
 	if after.Keep > 0 {

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -18,13 +17,10 @@ func (c *caller) reenter() (*Lease, error) {
 	locks.mu.Lock()
 	defer locks.unlock()
 	for outer := c.outer; outer != nil; outer = outer.outer {
-		if outer.locks != locks || outer.hold == nil || outer.hold.Key != c.Key {
+		if outer.locks != locks || outer.released || outer.hold.Key != c.Key {
 			continue
 		}
 		err := outer.check()
-		if errors.Is(err, ErrNotHeld) {
-			continue
-		}
 		if err == nil {
 			err = c.within(outer.hold.Kind)
 		}
