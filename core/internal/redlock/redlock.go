@@ -70,12 +70,12 @@ type RedLock struct {
 	fenced  int64 // the greatest fence that was handed out
 	looked  *look // the latest
 	tells   []func(event any)
-	watches map[driver.Key]map[*watch]bool
+	watches map[driver.Key][]*watch
 }
 
 // New returns a RedLock over 3 to 15 nodes. It asks them nothing yet; what is wrong with them, Check says.
 func New(nodes []Node, opts ...Option) *RedLock {
-	r := &RedLock{quorum: len(nodes)/2 + 1, timeout: DefaultNodeTimeout, maxTTL: DefaultMaxTTL, watches: map[driver.Key]map[*watch]bool{}}
+	r := &RedLock{quorum: len(nodes)/2 + 1, timeout: DefaultNodeTimeout, maxTTL: DefaultMaxTTL, watches: map[driver.Key][]*watch{}}
 	if len(nodes) < fewestNodes || len(nodes) > mostNodes {
 		r.invalid = fmt.Errorf("%w: RedLock of %d nodes: allowed are %d to %d", driver.ErrInvalidOption, len(nodes), fewestNodes, mostNodes)
 	}

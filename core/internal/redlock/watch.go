@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -34,10 +35,7 @@ func (w *watch) next() (next string) {
 func (r *RedLock) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 	w := &watch{free: map[*member]said{}}
 	r.mu.Lock()
-	if r.watches[key] == nil {
-		r.watches[key] = map[*watch]bool{}
-	}
-	r.watches[key][w] = true
+	r.watches[key] = append(r.watches[key], w)
 	r.mu.Unlock()
 	var stops []func()
 	for _, m := range r.nodes {
@@ -59,7 +57,8 @@ func (r *RedLock) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if delete(r.watches[key], w); len(r.watches[key]) == 0 {
+		r.watches[key] = slices.DeleteFunc(r.watches[key], func(other *watch) bool { return other == w })
+		if len(r.watches[key]) == 0 {
 			delete(r.watches, key)
 		}
 	}
@@ -72,7 +71,7 @@ func (r *RedLock) notFree(key driver.Key, m *member, asked time.Time, why error)
 	if quarantine := (*driver.QuarantineError)(nil); errors.As(why, &quarantine) {
 		m.shut = time.Now().Add(quarantine.RetryAfter)
 	}
-	for w := range r.watches[key] {
+	for _, w := range r.watches[key] {
 		if w.free[m].at.Before(asked) {
 			delete(w.free, m)
 		}
