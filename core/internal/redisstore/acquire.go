@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -20,7 +21,7 @@ func (s *Store) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error
 }
 
 // AcquireAnd is Acquire with commands that the server carries out behind it, on the same connection. They are returned with a grant.
-// Callers that meet share them, so all have to give the same check.
+// Callers that meet share them, so all have to give the same check, and none with h.Replicas.
 func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, check func() []redis.Cmder) (grant driver.Grant, checks []redis.Cmder, err error) {
 	r := requestFor(ctx, h)
 	r.check = check
@@ -71,6 +72,9 @@ func (s *Store) take(r *request, h driver.Hold) (grant driver.Grant, err error) 
 		return grant, errUnclear // TIME has to go where the rest does
 	}
 	r.action, r.batch = taking{}, takings
+	if !s.route.settled.Load() { // some proxies let an MGET cross slots and no script: others may have learnt to use this counter
+		r.args = []any{r.keys.counter(true)}
+	}
 	if err = s.route.send(r); err == nil {
 		grant, err = taken(r, h.Key)
 	}
@@ -93,8 +97,12 @@ func (taking) add(pipeline []redis.Cmder, requests []*request) []redis.Cmder {
 		lock := any(r.keys.lock)
 		pipeline, mget = append(pipeline, redis.NewStatusCmd(r.ctx, "SET", lock, r.who, "NX", "PX", ttl)), append(mget, lock)
 	}
-	pipeline = append(pipeline, redis.NewTimeCmd(first.ctx, "TIME"), redis.NewStringSliceCmd(first.ctx, append(mget, first.counter)...))
-	for _, lock := range mget[1:] {
+	mget = append(mget, first.counter)
+	for _, r := range requests {
+		mget = append(mget, r.args...)
+	}
+	pipeline = append(pipeline, redis.NewTimeCmd(first.ctx, "TIME"), redis.NewStringSliceCmd(first.ctx, mget...))
+	for _, lock := range mget[1 : 1+len(requests)] {
 		pipeline = append(pipeline, redis.NewIntCmd(first.ctx, "PTTL", lock))
 	}
 	return pipeline
@@ -110,13 +118,19 @@ func taken(r *request, key driver.Key) (grant driver.Grant, err error) {
 	if err == nil && set != redis.Nil && left.Val() <= 0 { // else somebody has the key, which a full server tells all the same
 		err = set
 	}
-	if err != nil || found.Err() != nil || len(found.Val()) != n+1 {
+	if err == nil && n == 1 && !crossesSlots(found.Err()) {
+		err = found.Err()
+	}
+	if err != nil || found.Err() != nil || len(found.Val()) <= n {
 		return grant, cmp.Or(err, errUnclear)
 	}
 	now, value := clock.Val().UnixMicro(), found.Val()[r.index]
-	last, err := strconv.ParseInt(cmp.Or(found.Val()[n], "0"), 10, 64)
+	ahead := slices.ContainsFunc(found.Val()[n:], func(counter string) bool {
+		last, err := strconv.ParseInt(cmp.Or(counter, "0"), 10, 64)
+		return err != nil || last >= now
+	})
 	switch {
-	case value == r.who && r.took && err == nil && now > last:
+	case value == r.who && r.took && !ahead:
 		return driver.Grant{Fence: now}, nil
 	case value != "" && value != r.who && left.Val() > 0:
 		return grant, refusal(key, value, left.Val())

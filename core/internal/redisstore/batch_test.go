@@ -182,7 +182,8 @@ func TestABadKeyAmongOthers(t *testing.T) {
 	good, broken := acquire(t, store, hold("ok")), acquire(t, store, hold("ok, but its line"))
 	store.Acquire(ctx, waiting(hold(broken.Key.Name)))
 	must(t, admin.Set(ctx, admin.Keys(ctx, "latchkit~line*").Val()[0], "is none", 0).Err())
-	inOneTrip(t, rdb, releasing(broken, false, driver.ErrConflict), releasing(good, false, nil))
+	store.Acquire(ctx, waiting(hold(good.Key.Name)))
+	inOneTrip(t, rdb, releasing(broken, false, nil), releasing(good, true, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
 	if left := admin.Keys(ctx, "ok*").Val(); len(left) > 0 {
 		t.Errorf("%q are left", left)
 	}
@@ -230,5 +231,92 @@ func TestFencesOfAnUnknownCluster(t *testing.T) {
 			last = h.Fence
 			must(t, release(store, h))
 		}
+	}
+}
+
+// A fence is remembered under its own prefix, whatever becomes of the others of its trip.
+func TestFencesBesideOthers(t *testing.T) {
+	t.Parallel()
+	rdb := redistest.Start(t).Client()
+	store := open(t, rdb)
+	for prefix, trip := range map[string]func(h, neighbour driver.Hold) []call{
+		"another prefix:": func(h, _ driver.Hold) []call {
+			return []call{releasing(acquire(t, store, hold("k")), false, nil), releasing(h, false, nil)}
+		},
+		"somebody waits:": func(h, neighbour driver.Hold) []call {
+			waiter := waiting(hold(""))
+			waiter.Key = h.Key
+			store.Acquire(t.Context(), waiter)
+			return []call{releasing(acquire(t, store, neighbour), false, nil), releasing(h, true, nil)}
+		},
+		"a loss:": func(h, neighbour driver.Hold) []call {
+			return []call{extending(neighbour, time.Hour, driver.ErrGone), extending(h, time.Hour, nil)}
+		},
+	} {
+		h, neighbour := hold("k"), hold("neighbour")
+		h.Key.Prefix, neighbour.Key.Prefix = prefix, prefix
+		store.Extend(t.Context(), h) // the server learns the scripts
+		release(store, h)
+		ahead := acquire(t, store, h)
+		ahead.Fence += time.Hour.Microseconds()
+		inOneTrip(t, rdb, trip(ahead, neighbour)...)
+		must(t, store.ForceRelease(t.Context(), h.Key))
+		if next := acquire(t, store, h); next.Fence <= ahead.Fence {
+			t.Errorf("%s fence %d after %d", prefix, next.Fence, ahead.Fence)
+		}
+	}
+}
+
+// What a RedLock asks behind its grants is asked once, behind all of them.
+func TestChecksThatMeet(t *testing.T) {
+	t.Parallel()
+	rdb := redistest.Start(t).Client()
+	checking := func(t *testing.T, s *redisstore.Store) {
+		_, checks, err := s.AcquireAnd(t.Context(), hold(driver.NewOwner()), func() []redis.Cmder {
+			return []redis.Cmder{redis.NewIntCmd(t.Context(), "DBSIZE")}
+		})
+		if err != nil || len(checks) != 1 || checks[0].(*redis.IntCmd).Val() != 2 {
+			t.Errorf("%v, %v; want that it has seen both locks", checks, err)
+		}
+	}
+	inOneTrip(t, rdb, checking, extending(hold("k"), time.Hour, driver.ErrGone), checking)
+	if n := calls(rdb, "dbsize"); n != 1 {
+		t.Errorf("it was asked %d times", n)
+	}
+}
+
+// Behind a proxy that lets an MGET cross slots, and no script, a new process goes on from the fences of others.
+func TestFencesBehindAProxy(t *testing.T) {
+	t.Parallel()
+	server := redistest.StartCluster(t, 1, 0).Nodes()[0]
+	rdb := server.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
+	rdb.AddHook(&splitting{rdb: server.Client()})
+	h := acquire(t, open(t, rdb), hold("k"))
+	h.Fence += time.Hour.Microseconds()
+	must(t, release(open(t, rdb), h))
+	if next := acquire(t, open(t, rdb), hold("k")); next.Fence <= h.Fence {
+		t.Errorf("fence %d after %d", next.Fence, h.Fence)
+	}
+}
+
+// splitting is a hook that answers an MGET key by key.
+type splitting struct {
+	commands
+	rdb *redis.Client
+}
+
+func (s *splitting) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		for _, cmd := range cmds {
+			if mget, ok := cmd.(*redis.StringSliceCmd); ok {
+				mget.SetErr(nil)
+				mget.SetVal(nil)
+				for _, key := range mget.Args()[1:] {
+					mget.SetVal(append(mget.Val(), s.rdb.Get(ctx, key.(string)).Val()))
+				}
+			}
+		}
+		return err
 	}
 }

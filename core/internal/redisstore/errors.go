@@ -62,8 +62,9 @@ func says(err error, words ...string) bool {
 }
 
 // crossesSlots tells whether the server wants all keys of a command in one slot. Redis says CROSSSLOT; proxies have words of their own.
+// NOPERM may repeat a key, whatever that reads like.
 func crossesSlots(err error) bool {
-	return says(err, "CROSSSLOT") || isReply(err) && strings.Contains(err.Error(), "same slot")
+	return says(err, "CROSSSLOT") || err != nil && !says(err, "NOPERM") && strings.Contains(err.Error(), "same slot")
 }
 
 // unsent tells whether go-redis had no connection to send the command on.

@@ -25,7 +25,7 @@ type request struct {
 	who     string // the value of the hold
 	fence   int64  // the last under it
 	ttl     int64  // in ms; for a release, of what is kept
-	args    []any  // what else a script is given, by a single request
+	args    []any  // what else its action is given
 
 	batch    batch
 	anywhere bool // a Cluster's client is to find the server
@@ -57,7 +57,7 @@ type batch int8
 const (
 	releases batch = iota - 2
 	renewals
-	single // with nobody
+	single // with nobody: the zero value
 	takings
 )
 
@@ -69,6 +69,7 @@ type route struct {
 	cluster clusterClient // nil on one server
 	loaded  atomic.Bool   // the client knows the slots, so that it names masters at once
 	bySlot  atomic.Bool   // each slot has a fence counter of its own, and no command has keys of two
+	settled atomic.Bool   // a script has shown whether that has to be
 	masters sync.Map      // the *node of each *redis.Client that it has named: those of servers long gone take some KB each
 }
 
@@ -133,9 +134,8 @@ func (rt *route) one(r *request) error {
 	case crossesSlots(err) && r.counter != r.keys.counter(true): // a Cluster, which its client does not know
 		rt.bySlot.Store(true)
 		return rt.one(r)
-	case isReply(err) && r.of > 1 && !says(err, refusals...): // perhaps because of another's key
+	case isReply(err) && r.of > 1 && !says(err, refusals...): // perhaps because of another's key; a script has freed nothing then
 		r.batch = single
-		r.lost = r.lost || strings.Contains(err.Error(), "user_script") // it has broken off in its midst
 		return rt.one(r)
 	case rt.strayed(err) && !r.anywhere && r.wait == 0:
 		r.anywhere = true

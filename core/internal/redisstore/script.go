@@ -50,6 +50,9 @@ func (s *script) run(rt *route, r *request, args ...any) (reply, error) {
 	if err != nil {
 		return nil, rt.explain(r, err)
 	}
+	if !rt.settled.Load() && (rt.bySlot.Load() || r.counter != r.keys.counter(true)) {
+		rt.settled.Store(true)
+	}
 	answer := r.commands[0].(*redis.Cmd).Val()
 	array, _ := answer.([]any)
 	switch {

@@ -21,8 +21,8 @@ type Store struct {
 	route   route
 	scripts scripts
 	watch   watcher
-	// ahead is the second in which the fence counter was last seen ahead of the server's clock, as on a node of a RedLock whose clock is
-	// behind the others'. Plain commands take no lock then, so the script is asked at once.
+	// While the fence counter is ahead of the server's clock, as on the slowest node of a RedLock, plain commands take no lock. ahead is
+	// the deadline, in s, of the latest request that found it so: others of that second ask the script at once.
 	ahead atomic.Int64
 }
 

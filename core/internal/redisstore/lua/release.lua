@@ -5,13 +5,15 @@
 --       "exclusive <turn>", as in line; what is to keep others out, for the work is done; 1 if also when the hold has ended
 -- Returns "held" if all were and nobody waits, or for each lock {"held", "gone" or "taken" (by another); 1 if somebody waits}
 --
--- Each way begins with a command that a full server still allows, for then it allows what follows as well.
+-- Each way begins to write with a command that a full server still allows, for then it allows what follows as well.
 local n, counter = (#KEYS - 1) / 2, KEYS[#KEYS]
 local fence, keep, place, done, late = ARGV[n + 1], ARGV[n + 2], ARGV[n + 3] or '', ARGV[n + 4], ARGV[n + 5] == '1'
 -- include remember.lua
 
 -- Nearly always a lock is its one holder's, and nobody waits.
-local found, own = n == 1 and { redis.pcall('GET', KEYS[1]) } or redis.call('MGET', unpack(KEYS, 1, n)), {}
+local awaited = redis.call('EXISTS', unpack(KEYS, n + 1, 2 * n)) > 0
+local found = n == 1 and { redis.pcall('GET', KEYS[1]) } or redis.call('MGET', unpack(KEYS, 1, n))
+local own = {}
 for i = 1, n do
   if found[i] == ARGV[i] then
     own[#own + 1] = KEYS[i]
@@ -23,7 +25,7 @@ if own[1] and done then
 elseif own[1] then
   redis.call('DEL', unpack(own))
 end
-if #own == n and redis.call('EXISTS', unpack(KEYS, n + 1, 2 * n)) == 0 then
+if #own == n and not awaited then
   remember(fence)
   return 'held'
 end
@@ -54,6 +56,10 @@ end
 
 -- Gives up the place in line, and calls who is first. Returns 1 if somebody waits.
 local function callNext(free)
+  local form = call('TYPE', line).ok
+  if form ~= 'zset' and form ~= 'none' then
+    return 0 -- an error would concern the other locks too, which are free by now
+  end
   local left = call('ZREM', line, place, '-' .. place) > 0
   local first = waiting(1)[1]
   if first and (free or left) then
