@@ -75,7 +75,7 @@ func (r *RedLock) ForceRelease(ctx context.Context, key driver.Key) error {
 	}
 	h := signed(driver.Hold{Key: key, Owner: driver.NewOwner(), TTL: 4 * r.timeout, Since: time.Now(), Label: "redlock"})
 	_, fastest := r.clocks()
-	h.Fence = fastest + (2 * time.Second).Microseconds()
+	h.Fence = fastest + min(2*time.Second, r.maxTTL).Microseconds() // a quarantine has to outlast it, for a node may forget it
 	var done atomic.Int32
 	forced := r.ask(h.Owner, r.timeout, func(m *member) (a answer) {
 		if _, a.err = m.Release(ctx, h, driver.After{}); silent(a.err) {

@@ -34,13 +34,7 @@ func WithNodeTimeout(d time.Duration) Option {
 	return func(r *RedLock) { r.set(&r.timeout, "WithNodeTimeout", d, time.Millisecond, 10*time.Second) }
 }
 
-// WithMaxTTL sets the longest TTL that a lock may have: 10 ms to 24 h, 1 min unless set. It is also for how long a node that has
-// lost its memory grants nothing, so give the same to all processes.
-//
-// What is kept for longer after the work was done (ReleaseAfter, Complete) is forgotten with a node's memory all the same: the
-// work may be done again once a majority of the nodes has lost its memory since, be it one after the other. A node that was away when
-// the work was completed is told when it is back, by the process that has done it. It counts among those that have lost their memory if
-// that process has ended by then or had more than 1000 releases to make up for there, and after a minute if the result is over 64 KiB.
+// WithMaxTTL is core.WithMaxTTL.
 func WithMaxTTL(d time.Duration) Option {
 	return func(r *RedLock) { r.set(&r.maxTTL, "WithMaxTTL", d, 10*time.Millisecond, 24*time.Hour) }
 }

@@ -619,3 +619,28 @@ func (r *RedLock) asNodes() (nodes []Node) {
 	}
 	return nodes
 }
+
+// A ForceRelease sets fences ahead. Nodes that forget this grant no smaller ones, however short their quarantine is.
+func TestFencesGrowWhenAForceReleaseIsForgotten(t *testing.T) {
+	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		r = enrolled(t, r.asNodes(), WithMaxTTL(500*time.Millisecond))
+		first, second := hold("k"), hold("k")
+		first.TTL, second.TTL = 500*time.Millisecond, 500*time.Millisecond
+		if err := r.ForceRelease(t.Context(), driver.Key{Name: "other"}); err != nil {
+			t.Fatal(err)
+		}
+		mustAcquire(t, r, &first)
+		for _, n := range nodes[:3] {
+			n.forget()
+		}
+		r = enrolled(t, r.asNodes(), WithMaxTTL(500*time.Millisecond))
+		time.Sleep(600 * time.Millisecond)
+		for _, n := range nodes[3:] {
+			n.stop()
+			defer n.goOn()
+		}
+		if mustAcquire(t, r, &second); second.Fence <= first.Fence {
+			t.Errorf("fence %d after %d", second.Fence, first.Fence)
+		}
+	})
+}
