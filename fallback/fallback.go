@@ -63,6 +63,7 @@ type backend struct {
 	mu      sync.Mutex
 	written sync.Cond // a node has been told what has happened here
 	closed  bool      // since it was last used
+	open    int       // engines that are not closed, as far as they have called Report
 	nodes   map[string]*node
 	holds   map[string][]*hold   // by the whole name of the key
 	sweeps  bool                 // sweep will come

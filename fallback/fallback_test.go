@@ -1424,3 +1424,39 @@ func TestNobodyWaitsForWhatOthersHaveLeftInAHungServer(t *testing.T) {
 		s.set("", none)
 	})
 }
+
+// Between three blips the store has said all the time that the key is held. That is no outage.
+func TestBlipsBetweenRefusalsAreNoOutage(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		defer release(t, acquire(t, engine(t, s), "k"))
+		for range 3 {
+			s.set("", down)
+			time.AfterFunc(5*time.Millisecond, func() { s.set("", none) })
+			for range 50 {
+				if lease, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
+					release(t, lease)
+					t.Fatalf("beside the holder: %v", err)
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+	})
+}
+
+// One of two engines is closed in an outage. What the other has released meanwhile is free when the store is back.
+func TestAClosedEngineLeavesTheReleasesOfOthers(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		one, two := engine(t, b), engine(t, b)
+		lease := acquire(t, two, "k", core.WithTTL(time.Hour))
+		open(t, s, one, down)
+		release(t, lease)
+		one.Close(t.Context())
+		time.Sleep(3 * time.Second)
+		s.set("", none)
+		release(t, acquire(t, engine(t, s), "k", core.WithWait(10*time.Second)))
+	})
+}

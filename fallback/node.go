@@ -79,8 +79,8 @@ const sampleTime = 100 * time.Millisecond
 // sample tells the breaker how a call for h has ended that was sent then: the store could not serve, or it did. b.mu is locked.
 func (n *node) sample(sent time.Time, h driver.Hold, err error) {
 	now := time.Now()
-	if errors.Is(err, driver.ErrNotAcquired) && now.Sub(n.sampled) < time.Second {
-		return // a full server says that as well, between its failures
+	if errors.Is(err, driver.ErrNotAcquired) && n.failure != nil && now.Sub(n.sampled) < 3*sampleTime {
+		return // a full server says that as well, between its failures; whoever has met one asks again before that time is over
 	}
 	if !errors.Is(err, driver.ErrUnavailable) {
 		err = nil
@@ -131,7 +131,7 @@ func (n *node) retry() {
 	}
 	n.writing = false
 	b.written.Broadcast()
-	if n.retries = n.away() && (!b.closed || b.inUse()); n.retries {
+	if n.retries = n.away() && (!b.closed || b.open > 0 || b.inUse()); n.retries {
 		n.eachMinute()
 		n.retryIn(b.settings.breaker.Timeout)
 	}

@@ -11,10 +11,10 @@ import (
 // Name implements driver.Backend: it is the store's.
 func (b *backend) Name() string { return b.store.Name() }
 
-// Close implements driver.Backend. Nobody asks any more whether a node is back, until it is needed again.
+// Close implements driver.Backend. After the last engine nobody asks whether a node is back, until it is needed again.
 func (b *backend) Close() error {
 	b.mu.Lock()
-	b.closed = true
+	b.closed, b.open = true, max(b.open-1, 0)
 	b.mu.Unlock()
 	return b.store.Close()
 }

@@ -149,11 +149,15 @@ func TestRedisIsFull(t *testing.T) {
 		t.Error("not degraded")
 	}
 	release(t, lease)
-	if info, err := elsewhere.Inspect(t.Context(), "k"); err != nil || info.Held {
-		t.Errorf("the key of a lease that was released: %+v, %v", info, err)
+	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) { // Release waits for a store that is away for a moment only
+		if info, err := elsewhere.Inspect(t.Context(), "k"); err == nil && !info.Held {
+			break
+		} else if time.Now().After(end) {
+			t.Fatalf("the key of a lease that was released: %+v, %v", info, err)
+		}
 	}
-	config("0")
 	wantState(t, locks, "", "open")
+	config("0")
 	wantState(t, locks, "", "closed")
 	if _, err := elsewhere.Acquire(t.Context(), "other"); !errors.Is(err, core.ErrNotAcquired) {
 		t.Errorf("another process gets %v", err)

@@ -26,7 +26,7 @@ func (b *backend) Report(tell func(event any)) {
 		event := n.event("", gobreaker.State(n.state.Load()))
 		b.engines.add(func() { tell(event) })
 	}
-	b.tells = append(b.tells, tell)
+	b.tells, b.open = append(b.tells, tell), b.open+1
 }
 
 // tell tells the engines of event. b.mu is locked, as in all that follows.
