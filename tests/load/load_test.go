@@ -67,8 +67,7 @@ func TestManyLocks(t *testing.T) {
 		after.clients > before.clients+hands {
 		t.Errorf("more is in use after %d locks than before:\n%+v\n%+v", n, before, after)
 	}
-	const slots = 16384 // each may have a fence counter, for a week
-	if after.keys > slots+many {
+	if after.keys > many+1+4 { // the fence counter, and perhaps the lines of the wanted keys
 		t.Errorf("%d keys are left", after.keys)
 	}
 	each(func(hand int) {
@@ -131,13 +130,18 @@ func settle(t *testing.T, server *redistest.Server, goroutines int) usage {
 	rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer rdb.Close()
 	var last usage
-	for end := time.Now().Add(15 * time.Second); ; time.Sleep(250 * time.Millisecond) {
+	fewest := runtime.NumGoroutine() // each renewal that is under way has one, and on a busy machine some mostly are
+	for end := time.Now().Add(15 * time.Second); ; {
+		for range 50 {
+			time.Sleep(5 * time.Millisecond)
+			fewest = min(fewest, runtime.NumGoroutine())
+		}
 		for range 3 { // what was in a sync.Pool takes two
 			runtime.GC()
 		}
 		var m runtime.MemStats
 		runtime.ReadMemStats(&m)
-		now := usage{heap: int(m.HeapAlloc), goroutines: runtime.NumGoroutine(), memory: field(t, rdb, "used_memory"),
+		now := usage{heap: int(m.HeapAlloc), goroutines: fewest, memory: field(t, rdb, "used_memory"),
 			clients: field(t, rdb, "connected_clients"), keys: int(rdb.DBSize(t.Context()).Val())}
 		if now.goroutines <= goroutines+8 && now.goroutines == last.goroutines && now.keys == last.keys && now.clients == last.clients || time.Now().After(end) {
 			return now
