@@ -5,9 +5,12 @@
 .PHONY: test oldest oldest-build oldest-store oldest-adapters oldest-echo5 quick lint fuzz model bench test-servers test-ui pictures chaos soak sim mutants
 
 # All of it is built alike, so that each package is compiled once: with the race detector; without inlining, which is a fourth of the
-# compiler's work; and without gin's MessagePack, which takes as long to compile as go-redis. Redis is installed beside the linters, which
-# want a C compiler only. -p 7 is for packages that wait more than they work: 109 s on two cores, where -p 4 takes 128.
-test: export GOFLAGS := $(shell go env GOFLAGS) -race -gcflags=all=-l -tags=nomsgpack
+# compiler's work, and without DWARF, a sixth; and without gin's MessagePack, which takes as long to compile as go-redis. With fewer
+# garbage collections the compiler saves another sixth, and the linters more. Redis is installed beside the linters, which want a C
+# compiler only. -p 7 is for packages that wait more than they work: 109 s on two cores, where -p 4 takes 128.
+test: export GOFLAGS := $(shell go env GOFLAGS) -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
+test: export GOGC := 400
+test: export GOMEMLIMIT := 3GiB
 test:
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	internal/tools/install-redis.sh & internal/tools/lint.sh && wait $$!
