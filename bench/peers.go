@@ -45,6 +45,7 @@ const (
 	oursName      = "latchkit"
 	rawName       = "raw"
 	autoName      = "raw-autopipeline"
+	fencedName    = "raw-fenced"
 	redislockName = "redislock"
 	redsyncName   = "redsync"
 	rueidisName   = "rueidislock"
@@ -62,6 +63,8 @@ var peers = map[string]peer{
 			check(err)
 			return &raw{auto, rdb}
 		}},
+	fencedName: {fencedName, "the ten commands that latchkit has Redis carry out for a lone lock, by go-redis alone",
+		func(p place) locker { return fenced{plainClient(p)} }},
 	redislockName: {redislockName, "PoolSize = goroutines, LinearBackoff(1 ms) where it waits",
 		func(p place) locker { return newRedislock(p, redislock.LinearBackoff(time.Millisecond)) }},
 	redsyncName: {redsyncName, "PoolSize = goroutines, WithFailFast(true), WithRetryDelay(1 ms) where it waits",
@@ -147,6 +150,31 @@ func (r *raw) unlock(ctx context.Context, key string, _ any) error {
 }
 
 func (r *raw) close() { _ = r.rdb.Close() }
+
+// fenced is the floor of latchkit's protocol: raw with a fence that is remembered, and a look for those who wait.
+type fenced struct{ rdb *redis.Client }
+
+var releaseFenced = redis.NewScript(`
+local awaited = redis.call('EXISTS', KEYS[2])
+if redis.call('GET', KEYS[1]) == ARGV[1] then redis.call('DEL', KEYS[1]) end
+if tonumber(redis.call('GET', KEYS[3]) or 0) < tonumber(ARGV[2]) then redis.call('SET', KEYS[3], ARGV[2], 'PX', '604800000') end
+return awaited`)
+
+func (f fenced) lock(ctx context.Context, key string) (any, error) {
+	pipe := f.rdb.Pipeline()
+	pipe.Do(ctx, "SET", key, rawOwner, "NX", "PX", ttl.Milliseconds())
+	clock := pipe.Time(ctx)
+	pipe.MGet(ctx, key, "bench:fence")
+	pipe.PTTL(ctx, key)
+	_, err := pipe.Exec(ctx)
+	return clock.Val().UnixMicro(), err
+}
+
+func (f fenced) unlock(ctx context.Context, key string, fence any) error {
+	return releaseFenced.Run(ctx, f.rdb, []string{key, key + ":line", "bench:fence"}, rawOwner, fence).Err()
+}
+
+func (f fenced) close() { _ = f.rdb.Close() }
 
 // bsm is redislock.
 type bsm struct {

@@ -28,7 +28,7 @@ func printSettings(w io.Writer) {
 		}
 	}
 	fmt.Fprintf(w, "every lock has a TTL of %v; medians of the rounds; ×ours is the median ratio within a round\n", ttl)
-	for _, name := range []string{oursName, rawName, autoName, redislockName, redsyncName, rueidisName} {
+	for _, name := range []string{oursName, rawName, autoName, fencedName, redislockName, redsyncName, rueidisName} {
 		fmt.Fprintf(w, "  %-17s %s\n", name, peers[name].settings)
 	}
 }

@@ -11,7 +11,7 @@ const cancelName = "latchkit-cancellable"
 func one(s *stage) {
 	addr, counting := s.redis()
 	keys := keysOf(1024)
-	names := []string{rawName, oursName, cancelName, redislockName, redsyncName, rueidisName}
+	names := []string{rawName, fencedName, oursName, cancelName, redislockName, redsyncName, rueidisName}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	s.contest(names, func(name string) locker {
@@ -22,6 +22,7 @@ func one(s *stage) {
 	}, load{goroutines: 1, length: 250 * time.Millisecond, servers: servers(counting),
 		key: func(_, i int) string { return keys[i%len(keys)] }})
 	r := &s.report
+	s.fact("its commands alone / raw: %.2f ×", r.ratio(fencedName, rawName, turn.perPair))
 	s.atMost("latchkit / raw", r.ratio(oursName, rawName, turn.perPair), "×", 1.25)
 	s.atMost("latchkit / rueidislock", r.ratio(oursName, rueidisName, turn.perPair), "×", 1)
 	s.atMost("allocations above raw", r.typical(oursName, turn.allocs)-r.typical(rawName, turn.allocs), "", 8)
