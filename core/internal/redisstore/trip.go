@@ -130,10 +130,10 @@ func (n *node) sendTogether(r *request) error {
 	}
 	t.err = exchange(ctx, n.client, pack(t.requests...))
 	n.mu.Lock()
-	defer n.mu.Unlock()
 	if n.away == t {
 		n.next()
 	}
+	n.mu.Unlock() // first, or the next trip begins when all of this one have had their turn on the CPU
 	if t.done != nil {
 		close(t.done)
 	}

@@ -55,9 +55,11 @@ local function leave(who)
 end
 
 -- Gives up the place in line, and calls who is first. Returns 1 if somebody waits.
-local function callNext(free)
+local function callNext(answer, free)
   local form = call('TYPE', line).ok
-  if form ~= 'zset' and form ~= 'none' then
+  if form == 'none' and answer == 'held' then
+    return 0 -- other answers need a write: a replica, which may not know the lock yet, refuses that
+  elseif form ~= 'none' and form ~= 'zset' then
     return 0 -- an error would concern the other locks too, which are free by now
   end
   local left = call('ZREM', line, place, '-' .. place) > 0
@@ -73,14 +75,16 @@ local function callNext(free)
   return first and 1 or 0
 end
 
-local answers = {}
+local answers, free = {}, {}
 for i = 1, n do
-  lock, line = KEYS[i], KEYS[n + i]
-  local answer, free = 'held', true
+  lock, answers[i], free[i] = KEYS[i], 'held', true
   if found[i] ~= ARGV[i] then
-    answer, free = leave(ARGV[i])
+    answers[i], free[i] = leave(ARGV[i])
   end
-  remember(fence)
-  answers[i] = { answer, callNext(free) }
+end
+remember(fence)
+for i = 1, n do
+  line = KEYS[n + i]
+  answers[i] = { answers[i], callNext(answers[i], free[i]) }
 end
 return answers
