@@ -137,12 +137,12 @@ func TestCallersThatMeet(t *testing.T) {
 
 	_, err := store.Acquire(ctx, waiting(hold("b")))
 	want(t, err, driver.ErrNotAcquired)
-	must(t, release(store, long))
+	release(store, hold("warm"))
 	scripts := calls(rdb, "evalsha")
 	inOneTrip(t, rdb, acquiring(hold("c"), nil), releasing(hold("taken"), false, driver.ErrTaken), releasing(a, false, nil), releasing(b, true, nil),
-		releasing(hold("gone"), false, driver.ErrGone), acquiring(hold("a"), nil))
-	if n := calls(rdb, "evalsha") - scripts; n != 1 || rdb.Exists(ctx, "b").Val() != 0 {
-		t.Errorf("%d scripts, want one that frees b", n)
+		releasing(long, false, nil), releasing(hold("gone"), false, driver.ErrGone), acquiring(hold("a"), nil))
+	if n := calls(rdb, "evalsha") - scripts; n != 4 || rdb.Exists(ctx, "b", "long").Val() != 0 {
+		t.Errorf("%d scripts, want one for all, and one more for each lock that is awaited or lost", n)
 	}
 	must(t, release(store, rival))
 }
@@ -183,10 +183,21 @@ func TestABadKeyAmongOthers(t *testing.T) {
 	store.Acquire(ctx, waiting(hold(broken.Key.Name)))
 	must(t, admin.Set(ctx, admin.Keys(ctx, "latchkit~line*").Val()[0], "is none", 0).Err())
 	store.Acquire(ctx, waiting(hold(good.Key.Name)))
-	inOneTrip(t, rdb, releasing(broken, false, nil), releasing(good, true, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
+	inOneTrip(t, rdb, releasing(broken, false, driver.ErrConflict), releasing(good, true, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
 	if left := admin.Keys(ctx, "ok*").Val(); len(left) > 0 {
 		t.Errorf("%q are left", left)
 	}
+}
+
+// A user lacks a right that it takes to call who waits. That is told for the lock that is awaited, and no loss for any.
+func TestAMissingRightAmongOthers(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	store := open(t, s.Client())
+	release(store, hold("warm"))
+	a, b := acquire(t, store, hold("a")), acquire(t, store, hold("b"))
+	store.Acquire(t.Context(), waiting(hold("a")))
+	inOneTrip(t, as(t, s, "user", "+@all", "-zscore", "~*", "&*"), releasing(a, false, driver.ErrDenied), releasing(b, false, nil))
 }
 
 // Fair callers stand in line as they came, whoever travels with them.

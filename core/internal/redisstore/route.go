@@ -126,7 +126,7 @@ func (rt *route) one(r *request) error {
 	if err == nil {
 		err = r.commands[0].Err()
 	}
-	if err != nil && strings.Contains(err.Error(), "attempted to access a non local key") { // a script, in its midst
+	if err != nil && strings.Contains(err.Error(), "to access a non local key") { // a script, in its midst
 		r.lost, err = true, rephrased("TRYAGAIN the slot of the lock is on its way to another server")
 	}
 	switch {

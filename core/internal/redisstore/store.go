@@ -116,6 +116,10 @@ func (s *Store) Release(ctx context.Context, h driver.Hold, after driver.After) 
 		args = append(args, doneValue(h, after.Result), after.Late)
 	}
 	reply, err := s.scripts.release.run(&s.route, r, args...)
+	if reply.text(0) == "singly" {
+		r.batch = single
+		reply, err = s.scripts.release.run(&s.route, r)
+	}
 	if err != nil {
 		return false, err
 	}
