@@ -19,9 +19,10 @@ import (
 // granted is a hold (hold.go), renewed by one schedule for all (renewal.go), with one or more leases (lease.go). What a caller or
 // a hold leaves behind in the backend is cleared away by cleanups (cleanup.go).
 type Locks struct {
-	backend  driver.Backend
-	settings settings
-	callers  sync.Pool // those who have gone, with their channels: new ones take a third of the time of a lock that is handed on
+	backend      driver.Backend
+	closeBackend func() error // does so once: a backend may count the engines over it
+	settings     settings
+	callers      sync.Pool // those who have gone, with their channels: new ones take a third of the time of a lock that is handed on
 
 	// mu guards what follows, and all that lines, holds, callers and leases hold. Nothing slow is done under it: that is left to
 	// later, which runs once it is free.
@@ -62,6 +63,7 @@ func New(b Backend, opts ...Option) (*Locks, error) {
 	}
 	locks := &Locks{backend: b, settings: s, lines: map[driver.Key]*line{}, cleanups: map[*cleanup]bool{},
 		breakers: map[string]Breaker{}}
+	locks.closeBackend = sync.OnceValue(b.Close)
 	locks.ended.L = &locks.mu
 	locks.callers.New = func() any { return &caller{wake: make(chan verdict, 1)} }
 	locks.schedule = schedule.New[item](time.Now, locks.ring)
@@ -119,7 +121,7 @@ func (locks *Locks) Close(ctx context.Context) error {
 	locks.waitFor(last, func() bool { return len(locks.cleanups)+len(locks.lines) == 0 })
 	locks.unlock()
 
-	err := locks.backend.Close()
+	err := locks.closeBackend()
 	if left > 0 {
 		err = errors.Join(fmt.Errorf("latchkit: close: %d locks were held still, or the backend does not know that their work is done: %w", left, ctx.Err()), err)
 	}

@@ -1455,6 +1455,7 @@ func TestAClosedEngineLeavesTheReleasesOfOthers(t *testing.T) {
 		open(t, s, one, down)
 		release(t, lease)
 		one.Close(t.Context())
+		one.Close(t.Context()) // as a deferred one would
 		time.Sleep(3 * time.Second)
 		s.set("", none)
 		release(t, acquire(t, engine(t, s), "k", core.WithWait(10*time.Second)))
