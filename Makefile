@@ -7,14 +7,16 @@
 # All of it is built alike, so that each package is compiled once: with the race detector; without inlining, which is a fourth of the
 # compiler's work, and without DWARF, a sixth; and without gin's MessagePack, which takes as long to compile as go-redis. With fewer
 # garbage collections the compiler saves another sixth, and the linters more. Redis is installed beside the linters, which want a C
-# compiler only. -p 7 is for packages that wait more than they work: 109 s on two cores, where -p 4 takes 128.
+# compiler only. -p 7 is for packages that wait more than they work: 109 s on two cores, where -p 4 takes 128. While they wait, the oldest
+# versions are compiled.
 test: export GOFLAGS := $(shell go env GOFLAGS) -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
 test: export GOGC := 400
 test: export GOMEMLIMIT := 3GiB
 test:
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	internal/tools/install-redis.sh & internal/tools/lint.sh && wait $$!
-	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_REQUIRE_PROMTOOL=$(CI) go test -p 7 -vet=off -count=1 work
+	GOWORK=off nice -n 19 go build ./... & \
+	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_REQUIRE_PROMTOOL=$(CI) go test -p 7 -vet=off -count=1 work && wait $$!
 	$(MAKE) -j3 oldest
 
 # The library and echo5lock with the oldest versions that their go.mod allow; in the workspace it has the newest. All compiles
