@@ -27,6 +27,7 @@ func StartCluster(t testing.TB, masters, replicasPerMaster int, opts ...Option) 
 		"--repl-diskless-sync-delay", "0",
 	)
 	c := &Cluster{t: t, nodes: startAll(t, masters*(1+replicasPerMaster), cfg)}
+	c.setEpochs()
 	c.shareSlots(masters)
 	c.introduce()
 	c.attachReplicas(masters, replicasPerMaster)
@@ -34,12 +35,18 @@ func StartCluster(t testing.TB, masters, replicasPerMaster int, opts ...Option) 
 	return c
 }
 
-// shareSlots also gives each master an epoch of its own, while they are still alone: without it they would all claim
-// the same one and settle it by collisions.
+// setEpochs gives each node an epoch of its own while they are still alone, also those that will be replicas. Else they settle it by
+// collisions, and a replica that has not heard of its master's new epoch is never elected.
+func (c *Cluster) setEpochs() {
+	c.t.Helper()
+	for i, n := range c.nodes {
+		c.must(n, "CLUSTER", "SET-CONFIG-EPOCH", i+1)
+	}
+}
+
 func (c *Cluster) shareSlots(masters int) {
 	c.t.Helper()
 	for i, n := range c.nodes[:masters] {
-		c.must(n, "CLUSTER", "SET-CONFIG-EPOCH", i+1)
 		args := []any{"CLUSTER", "ADDSLOTS"}
 		for slot := i * slots / masters; slot < (i+1)*slots/masters; slot++ {
 			args = append(args, slot)
