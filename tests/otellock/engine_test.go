@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
@@ -18,7 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// These tests run the engine itself, over the Backend of this process.
+// These tests run the engine itself, over the Backend of this process; those in which time passes, on a simulated clock.
 
 func (l *lab) locks(b core.Backend, opts ...core.Option) *core.Locks {
 	l.t.Helper()
@@ -103,43 +104,45 @@ func TestEngineOneLock(t *testing.T) {
 }
 
 func TestEngineContended(t *testing.T) {
-	l := newLab(t, WithHolderLink())
-	locks := l.locks(core.Local())
-	ctx := context.Background()
-	lease := mustAcquire(t, locks, ctx, "k")
-	by := l.span("lock.acquire").SpanContext()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t, WithHolderLink())
+		locks := l.locks(core.Local())
+		ctx := context.Background()
+		lease := mustAcquire(t, locks, ctx, "k")
+		by := l.span("lock.acquire").SpanContext()
 
-	if _, err := locks.Acquire(ctx, "k"); !errors.Is(err, core.ErrNotAcquired) {
-		t.Fatal(err)
-	}
-	if _, err := locks.Acquire(ctx, "k", core.WithWait(20*time.Millisecond)); !errors.Is(err, core.ErrNotAcquired) {
-		t.Fatal(err)
-	}
-	canceled, cancel := context.WithCancel(ctx)
-	done := l.waiter(locks, canceled, "k")
-	cancel()
-	if err := <-done; !errors.Is(err, context.Canceled) {
-		t.Fatal(err)
-	}
+		if _, err := locks.Acquire(ctx, "k"); !errors.Is(err, core.ErrNotAcquired) {
+			t.Fatal(err)
+		}
+		if _, err := locks.Acquire(ctx, "k", core.WithWait(20*time.Millisecond)); !errors.Is(err, core.ErrNotAcquired) {
+			t.Fatal(err)
+		}
+		canceled, cancel := context.WithCancel(ctx)
+		done := l.waiter(locks, canceled, "k")
+		cancel()
+		if err := <-done; !errors.Is(err, context.Canceled) {
+			t.Fatal(err)
+		}
 
-	outcomes := []core.Outcome{core.OutcomeAcquired, core.OutcomeContended, core.OutcomeTimeout, core.OutcomeCanceled}
-	for i, s := range l.named("lock.acquire") {
-		has(t, s, attrOutcome.String(string(outcomes[i])))
-		if s.Status().Code != codes.Unset {
-			t.Errorf("%s: status %v", outcomes[i], s.Status())
+		outcomes := []core.Outcome{core.OutcomeAcquired, core.OutcomeContended, core.OutcomeTimeout, core.OutcomeCanceled}
+		for i, s := range l.named("lock.acquire") {
+			has(t, s, attrOutcome.String(string(outcomes[i])))
+			if s.Status().Code != codes.Unset {
+				t.Errorf("%s: status %v", outcomes[i], s.Status())
+			}
+			if i > 0 {
+				linked(t, s, linkHolder, by)
+			}
 		}
-		if i > 0 {
-			linked(t, s, linkHolder, by)
+		if n, _ := l.sum("latchkit.contentions"); n != 3 {
+			t.Errorf("%d contentions, want 3", n)
 		}
-	}
-	if n, _ := l.sum("latchkit.contentions"); n != 3 {
-		t.Errorf("%d contentions, want 3", n)
-	}
-	if _, waited := l.records("latchkit.acquire.duration", attrOutcome.String("timeout")); waited < .02 {
-		t.Errorf("waited %v s", waited)
-	}
-	lease.Release(ctx)
-	l.quiet()
+		if _, waited := l.records("latchkit.acquire.duration", attrOutcome.String("timeout")); waited < .02 {
+			t.Errorf("waited %v s", waited)
+		}
+		lease.Release(ctx)
+		l.quiet()
+	})
 }
 
 func TestEngineWaitThatIsServed(t *testing.T) {
@@ -210,25 +213,27 @@ func TestEnginePanicAndDoubleRelease(t *testing.T) {
 
 // T5.
 func TestEngineLoss(t *testing.T) {
-	l := newLab(t)
-	locks := l.locks(core.Local())
-	lease := mustAcquire(t, locks, context.Background(), "k", core.WithTTL(200*time.Millisecond), core.WithoutRenewal())
-	<-lease.Context().Done()
-	eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("expired")); return n == 1 })
-	if err := lease.Release(context.Background()); !errors.Is(err, core.ErrLost) {
-		t.Error(err)
-	}
-	if n, _ := l.sum("latchkit.lost"); n != 1 {
-		t.Errorf("lost %d", n)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		locks := l.locks(core.Local())
+		lease := mustAcquire(t, locks, context.Background(), "k", core.WithTTL(200*time.Millisecond), core.WithoutRenewal())
+		<-lease.Context().Done()
+		eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("expired")); return n == 1 })
+		if err := lease.Release(context.Background()); !errors.Is(err, core.ErrLost) {
+			t.Error(err)
+		}
+		if n, _ := l.sum("latchkit.lost"); n != 1 {
+			t.Errorf("lost %d", n)
+		}
 
-	forced := mustAcquire(t, locks, context.Background(), "forced")
-	if err := locks.ForceRelease(context.Background(), "forced"); err != nil {
-		t.Fatal(err)
-	}
-	<-forced.Context().Done()
-	eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("forced")); return n == 1 })
-	l.quiet()
+		forced := mustAcquire(t, locks, context.Background(), "forced")
+		if err := locks.ForceRelease(context.Background(), "forced"); err != nil {
+			t.Fatal(err)
+		}
+		<-forced.Context().Done()
+		eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("forced")); return n == 1 })
+		l.quiet()
+	})
 }
 
 // trips is a Backend with something before each of its trips.
@@ -269,62 +274,94 @@ func faulty(down *atomic.Bool) core.Backend {
 }
 
 func TestEngineOutage(t *testing.T) {
-	l := newLab(t)
-	var down atomic.Bool
-	locks := l.locks(faulty(&down))
-	ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
-	lease := mustAcquire(t, locks, ctx, "k", core.WithTTL(300*time.Millisecond))
-	first := l.span("lock.acquire").SpanContext()
-	eventually(t, "a renewal", func() bool { n, _ := l.records("latchkit.renewal.slack_ratio"); return n > 0 })
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		var down atomic.Bool
+		locks := l.locks(faulty(&down))
+		ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
+		lease := mustAcquire(t, locks, ctx, "k", core.WithTTL(300*time.Millisecond))
+		first := l.span("lock.acquire").SpanContext()
+		eventually(t, "a renewal", func() bool { n, _ := l.records("latchkit.renewal.slack_ratio"); return n > 0 })
 
-	down.Store(true)
-	if _, err := locks.Acquire(ctx, "other"); !errors.Is(err, core.ErrUnavailable) {
-		t.Fatal(err)
-	}
-	s := l.named("lock.acquire")[1]
-	has(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
-	if s.Status().Code != codes.Error || s.Status().Description != core.ErrUnavailable.Error() {
-		t.Errorf("status %v", s.Status())
-	}
-
-	<-lease.Context().Done()
-	eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("unavailable")); return n == 1 })
-	renewals := l.named("lock.renew")
-	if n, _ := l.sum("latchkit.renewal.failures", attrErrorType.String("unavailable")); n == 0 || int(n) != len(renewals) {
-		t.Errorf("%d failures, %d spans", n, len(renewals))
-	}
-	for _, r := range renewals {
-		linked(t, r, linkAcquire, first)
-		if r.Parent().IsValid() || r.Status().Code != codes.Error {
-			t.Errorf("parent %v, status %v", r.Parent(), r.Status())
+		down.Store(true)
+		if _, err := locks.Acquire(ctx, "other"); !errors.Is(err, core.ErrUnavailable) {
+			t.Fatal(err)
 		}
-	}
-	down.Store(false)
-	lease.Release(ctx)
-	request.End()
-	l.quiet()
+		s := l.named("lock.acquire")[1]
+		has(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
+		if s.Status().Code != codes.Error || s.Status().Description != core.ErrUnavailable.Error() {
+			t.Errorf("status %v", s.Status())
+		}
+
+		<-lease.Context().Done()
+		eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("unavailable")); return n == 1 })
+		synctest.Wait()
+		renewals := l.named("lock.renew")
+		if n, _ := l.sum("latchkit.renewal.failures", attrErrorType.String("unavailable")); n == 0 || int(n) != len(renewals) {
+			t.Errorf("%d failures, %d spans", n, len(renewals))
+		}
+		for _, r := range renewals {
+			linked(t, r, linkAcquire, first)
+			if r.Parent().IsValid() || r.Status().Code != codes.Error {
+				t.Errorf("parent %v, status %v", r.Parent(), r.Status())
+			}
+		}
+		down.Store(false)
+		lease.Release(ctx)
+		request.End()
+		l.quiet()
+	})
+}
+
+// A renewal that comes back after the end of its lease is told after the loss, and as one of a lease that is lost.
+func TestEngineRenewalOutlastsTheLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		var hangs atomic.Bool
+		back := make(chan struct{})
+		locks := l.locks(trips{core.Local(), func(context.Context, driver.Hold) error {
+			if hangs.Load() {
+				<-back
+			}
+			return nil
+		}})
+		lease := mustAcquire(t, locks, context.Background(), "k")
+		hangs.Store(true)
+		<-lease.Context().Done()
+		close(back)
+		synctest.Wait()
+		has(t, l.span("lock.renew"), attrErrorType.String("lost"))
+		failures, _ := l.sum("latchkit.renewal.failures", attrErrorType.String("lost"))
+		losses, _ := l.sum("latchkit.lost", attrReason.String("unavailable"))
+		if failures != 1 || losses != 1 {
+			t.Errorf("%d failures and %d losses, want one of each", failures, losses)
+		}
+		l.quiet()
+	})
 }
 
 // Who waits while the backend is away has met nobody, and his deadline does not make it a matter of slow holders.
 func TestEngineWaitsInAnOutage(t *testing.T) {
-	l := newLab(t)
-	var down atomic.Bool
-	down.Store(true)
-	locks := l.locks(faulty(&down))
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	for _, ctx := range []context.Context{ctx, context.Background()} {
-		if _, err := locks.Acquire(ctx, "k", core.WithWait(100*time.Millisecond)); !errors.Is(err, core.ErrUnavailable) {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		var down atomic.Bool
+		down.Store(true)
+		locks := l.locks(faulty(&down))
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		for _, ctx := range []context.Context{ctx, context.Background()} {
+			if _, err := locks.Acquire(ctx, "k", core.WithWait(100*time.Millisecond)); !errors.Is(err, core.ErrUnavailable) {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, s := range l.named("lock.acquire") {
-		has(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
-	}
-	if n, _ := l.sum("latchkit.contentions"); n != 0 {
-		t.Errorf("%d contentions", n)
-	}
-	l.quiet()
+		for _, s := range l.named("lock.acquire") {
+			has(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
+		}
+		if n, _ := l.sum("latchkit.contentions"); n != 0 {
+			t.Errorf("%d contentions", n)
+		}
+		l.quiet()
+	})
 }
 
 // One breaker opens once, however many engines hear of it.

@@ -54,7 +54,7 @@ func TestOTLP(t *testing.T) {
 	if err := <-served; err != nil {
 		t.Fatal(err)
 	}
-	lost := mustAcquire(t, locks, ctx, key, core.WithTTL(100*time.Millisecond))
+	lost := mustAcquire(t, locks, ctx, key, core.WithTTL(2*time.Second))
 	down.Store(true)
 	locks.Acquire(ctx, "order:secret-43")
 	<-lost.Context().Done()

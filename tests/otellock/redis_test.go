@@ -70,12 +70,13 @@ func TestRedisLoss(t *testing.T) {
 	server := redistest.Start(t)
 	l := newLab(t)
 	rdb := server.Client()
-	lease := mustAcquire(t, l.locks(core.Redis(rdb)), context.Background(), "k", core.WithTTL(300*time.Millisecond))
+	lease := mustAcquire(t, l.locks(core.Redis(rdb)), context.Background(), "k", core.WithTTL(3*time.Second))
 	if err := rdb.FlushAll(context.Background()).Err(); err != nil {
 		t.Fatal(err)
 	}
 	<-lease.Context().Done()
 	eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("deleted")); return n == 1 })
+	eventually(t, "the renewal, which is told after it", func() bool { return len(l.named("lock.renew")) > 0 })
 	renew := l.span("lock.renew")
 	has(t, renew, attrErrorType.String("lost"))
 	if renew.Status().Code != codes.Error {
