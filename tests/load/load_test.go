@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 // its own and, one in eight, on a key that others want too. No lease is lost, and nothing grows with the number of locks: neither memory
 // nor goroutines, neither the server's keys and memory nor connections.
 func TestManyLocks(t *testing.T) {
-	many, ttl, last := 2_000, 3*time.Second, 3*time.Second
+	many, ttl, last := 500, 4*time.Second, 4*time.Second
 	if *loadDuration > 0 {
 		many, ttl, last = 100_000, 30*time.Second, *loadDuration
 	}

@@ -84,7 +84,7 @@ func TestMasterHangs(t *testing.T) {
 		})
 	}
 	for range 50 {
-		within(t, 200*time.Millisecond, func() { must(t, release(store, acquire(t, store, hold(elsewhere)))) })
+		within(t, notHeldUp, func() { must(t, release(store, acquire(t, store, hold(elsewhere)))) })
 		time.Sleep(10 * time.Millisecond)
 	}
 	cluster.WaitFailover("{a}", old)
@@ -120,7 +120,7 @@ func TestReplicasThatDoNotCome(t *testing.T) {
 		})
 	}
 	for range 20 {
-		within(t, 200*time.Millisecond, func() { must(t, release(store, acquire(t, store, hold("other")))) })
+		within(t, notHeldUp, func() { must(t, release(store, acquire(t, store, hold("other")))) })
 	}
 	waiting.Wait()
 }

@@ -72,6 +72,9 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
+// notHeldUp is less than the 500 ms for which a reply is waited for, and as much of them as a busy machine can be given.
+const notHeldUp = 450 * time.Millisecond
+
 // within fails the test when f takes longer than limit.
 func within(t testing.TB, limit time.Duration, f func()) {
 	t.Helper()

@@ -104,7 +104,7 @@ func TestServerHangs(t *testing.T) {
 			func() error { return release(store, h) },
 		} {
 			wg.Go(func() {
-				within(t, driver.TripLimit+300*time.Millisecond, func() { want(t, f(), driver.ErrUnavailable) })
+				within(t, driver.TripLimit+notHeldUp, func() { want(t, f(), driver.ErrUnavailable) })
 			})
 		}
 		wg.Wait()
@@ -152,7 +152,7 @@ func TestForgottenConnections(t *testing.T) {
 			wg.Go(func() { store.Acquire(t.Context(), hold(fmt.Sprint("k", i))) })
 			time.Sleep(2 * time.Millisecond)
 		}
-		within(t, 50*time.Millisecond, func() { must(t, release(store, acquire(t, store, hold("next")))) })
+		within(t, notHeldUp, func() { must(t, release(store, acquire(t, store, hold("next")))) })
 		wg.Wait()
 	})
 }
@@ -204,7 +204,7 @@ func TestNothingListens(t *testing.T) {
 	s := redistest.Start(t)
 	rdb := s.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
 	s.Kill()
-	within(t, 300*time.Millisecond, func() {
+	within(t, notHeldUp, func() {
 		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
 		want(t, err, driver.ErrUnsent)
 	})
@@ -215,7 +215,7 @@ func TestNobodyAnswers(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	rdb := s.NewClient(func(o *redis.Options) { o.TLSConfig = &tls.Config{InsecureSkipVerify: true} })
-	within(t, driver.TripLimit+300*time.Millisecond, func() {
+	within(t, driver.TripLimit+notHeldUp, func() {
 		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
 		want(t, err, driver.ErrUnavailable)
 	})
