@@ -101,10 +101,6 @@ func must(t testing.TB, err error) {
 // as returns a client for a user with these rights only.
 func as(t *testing.T, s *redistest.Server, rules ...string) *redis.Client {
 	t.Helper()
-	args := []any{"ACL", "SETUSER", "user", "reset", "on", ">pass"}
-	for _, r := range rules {
-		args = append(args, r)
-	}
-	must(t, s.Client().Do(context.Background(), args...).Err())
+	s.SetUser("user", append([]string{"reset", "on", ">pass"}, rules...)...)
 	return s.NewClient(func(o *redis.Options) { o.Username, o.Password = "user", "pass" })
 }

@@ -7,7 +7,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
 cache=${LATCHKIT_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/latchkit}/servers
-servers=(trixie:redis trixie:valkey forky:valkey)
+servers=(bullseye:redis trixie:redis trixie:valkey forky:valkey)
 
 main() {
   command -v apt-get >/dev/null && [ -n "$(mirror)" ] || {
@@ -45,11 +45,12 @@ fetch() {
   done
   rm -rf "$root/apt" "$root/debs"
 
-  local loader
+  local loader libraries
   loader=$(find "$root/tree" -name 'ld-linux*.so.*' -print -quit)
+  libraries=$(find "$root/tree" -type d -path '*/lib/*-linux-*' -prune -print | paste -sd:) # older suites have /lib beside /usr/lib
   cat >"$root/server.new" <<SERVER
 #!/bin/sh
-exec "$loader" --library-path "$(dirname "$(find "$root/tree" -name 'libc.so.6' -print -quit)")" "$root/tree/usr/bin/$name-server" "\$@"
+exec "$loader" --library-path "$libraries" "$root/tree/usr/bin/$name-server" "\$@"
 SERVER
   chmod +x "$root/server.new"
   mv "$root/server.new" "$root/server"
@@ -58,7 +59,7 @@ SERVER
 # needed lists a package, the programs it is made of, and all libraries below.
 needed() {
   suite_apt "$1" depends --recurse --no-recommends --no-suggests --no-conflicts --no-breaks --no-replaces --no-enhances "$2" |
-    grep -E "^(lib[a-z0-9].*|${2%-server}-[a-z]+)\$" | sort -u
+    grep -E "^(lib[a-z0-9].*|lua-.*|${2%-server}-[a-z]+)\$" | sort -u
 }
 
 # suite_apt is apt-get, or apt-cache for depends, over the one suite's list and away from the machine's own state.

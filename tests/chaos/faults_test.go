@@ -39,10 +39,14 @@ func restart(a *arena) {
 
 // tearAOF cuts the AOF off in the midst of what it says of a victim, of which nothing was said since.
 func tearAOF(a *arena) {
+	aof := "appendonlydir/*.incr.aof"
+	if a.servers[0].Before(7, 0) {
+		aof = "appendonly.aof"
+	}
 	v := a.victim()
 	v.hold()
 	a.servers[0].Kill()
-	files, err := filepath.Glob(filepath.Join(a.servers[0].Dir(), "appendonlydir", "*.incr.aof"))
+	files, err := filepath.Glob(filepath.Join(a.servers[0].Dir(), aof))
 	if err != nil || len(files) != 1 {
 		a.Fatalf("AOF: %v, %v", files, err)
 	}
@@ -63,7 +67,11 @@ func commands(a *arena) {
 	all := []func(){
 		func() { // this connection is held up too, and could not take it back
 			d := ttl/2 + time.Duration(a.rng.Int64N(int64(ttl)))
-			a.must("CLIENT", "PAUSE", d.Milliseconds(), []string{"ALL", "WRITE"}[a.rng.IntN(2)])
+			pause := []any{"CLIENT", "PAUSE", d.Milliseconds()}
+			if a.rng.IntN(2) == 1 && !a.servers[0].Before(6, 2) {
+				pause = append(pause, "WRITE")
+			}
+			a.must(pause...)
 			time.Sleep(d)
 		},
 		a.killClients,

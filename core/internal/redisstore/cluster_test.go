@@ -248,6 +248,9 @@ func TestScriptsWhereASlotLeaves(t *testing.T) {
 		}
 	})
 	eventually(t, "a script has met the move", func() bool {
+		if moving.From.Before(6, 2) { // it counts no errors
+			return strings.Contains(moving.From.Client().Info(ctx, "commandstats").Val(), "cmdstat_eval")
+		}
 		return strings.Contains(moving.From.Client().Info(ctx, "errorstats").Val(), "errorstat_")
 	})
 	moving.MoveKeys()

@@ -86,8 +86,8 @@ func within(t testing.TB, limit time.Duration, f func()) {
 }
 
 // as returns a client for a user with these rights only.
-func as(t *testing.T, s *redistest.Server, name string, rules ...any) *redis.Client {
+func as(t *testing.T, s *redistest.Server, name string, rules ...string) *redis.Client {
 	t.Helper()
-	must(t, s.Client().Do(context.Background(), append([]any{"ACL", "SETUSER", name, "reset", "on", ">pass"}, rules...)...).Err())
+	s.SetUser(name, append([]string{"reset", "resetchannels", "on", ">pass"}, rules...)...)
 	return s.NewClient(func(o *redis.Options) { o.Username, o.Password = name, "pass" })
 }

@@ -40,7 +40,7 @@ var ills = []struct {
 	{"MISCONF", []string{"--stop-writes-on-bgsave-error", "yes"}, failToSave, driver.ErrUnavailable},
 	{"CLUSTERDOWN", []string{"--cluster-enabled", "yes"}, nil, driver.ErrUnavailable},
 	{"LOADING", []string{"--enable-debug-command", "yes", "--loading-process-events-interval-bytes", "1024"}, load, driver.ErrUnavailable},
-	{"BUSY", []string{"--busy-reply-threshold", "10"}, busy, driver.ErrUnavailable},
+	{"BUSY", []string{"--lua-time-limit", "10"}, busy, driver.ErrUnavailable},
 	{"NOAUTH", nil, func(t *testing.T, s *redistest.Server) *redis.Client {
 		must(t, s.Client().ConfigSet(t.Context(), "requirepass", "secret").Err())
 		return nil
@@ -57,10 +57,19 @@ var ills = []struct {
 	}, driver.ErrDenied},
 }
 
+var notOnRedis6 = map[string]string{
+	"NOREPLICAS": "it lets scripts write all the same, as docs/redis.md says",
+	"LOADING":    "it does not have these settings",
+}
+
 // Each is what it is, quickly, with the server's own words to be had; and nothing is left to take back.
 func TestIllServers(t *testing.T) {
+	old := redistest.Start(t).Before(7, 0)
 	for _, ill := range ills {
 		t.Run(ill.name, func(t *testing.T) {
+			if why := notOnRedis6[ill.name]; old && why != "" {
+				t.Skip("NOT TESTED on Redis 6: ", why)
+			}
 			t.Parallel()
 			s := redistest.Start(t, redistest.WithArgs(ill.args...))
 			rdb := s.Client()

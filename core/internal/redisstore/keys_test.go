@@ -16,6 +16,9 @@ import (
 func TestTenants(t *testing.T) {
 	ctx := t.Context()
 	s := redistest.Start(t)
+	if s.Before(6, 2) {
+		t.Skip("NOT TESTED: this Redis has no rules for channels")
+	}
 	shop := open(t, as(t, s, "shop", "+@all", "-@dangerous", "~shop:*", "&shop:*"))
 	stranger := as(t, s, "blog", "+@all", "-@dangerous", "~blog:*", "&blog:*")
 

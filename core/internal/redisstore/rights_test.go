@@ -22,13 +22,7 @@ func allow(t *testing.T, server *redistest.Server, n int) {
 	if len(lines) <= n {
 		t.Fatalf("docs/redis.md has %d lines of rights", len(lines))
 	}
-	var command []any
-	for _, word := range strings.Fields(lines[n]) {
-		command = append(command, word)
-	}
-	if err := server.Client().Do(t.Context(), command...).Err(); err != nil {
-		t.Fatal(err)
-	}
+	server.SetUser("locks", strings.Fields(lines[n])[3:]...)
 }
 
 // A user with the documented rights and no others has all that locks need. So they run on every service that allows these commands.

@@ -338,13 +338,7 @@ func TestAServerThatMayNotTellOfItsMemoryIsDenied(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	allow := func(rights string) {
 		for _, s := range servers {
-			var words []any
-			for _, w := range strings.Fields("ACL SETUSER locks " + rights) {
-				words = append(words, w)
-			}
-			if err := s.Client().Do(t.Context(), words...).Err(); err != nil {
-				t.Fatal(err)
-			}
+			s.SetUser("locks", strings.Fields(rights)...)
 		}
 	}
 	allow(regexp.MustCompile(`(?m)^ACL SETUSER locks (on .*)$`).FindStringSubmatch(string(page))[1])
