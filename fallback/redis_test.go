@@ -10,7 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
@@ -206,6 +208,37 @@ func TestASlotOfAClusterIsMoved(t *testing.T) {
 	if len(told.all) > 0 {
 		t.Errorf("%d leases were degraded, such as %+v", len(told.all), told.all[0])
 	}
+}
+
+// A Cluster's client gives up on a slot that is on its way with ASK, with TRYAGAIN or with a timeout, as its settings have it. None of
+// these is a failure of the server: else its other keys, which other processes hold, would be granted here.
+func TestASlotOnItsWayIsNoOutageWithAnyClient(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 2, 0)
+	following := func(redirects int) redis.UniversalClient {
+		return cluster.NewClient(func(o *redis.ClusterOptions) { o.MaxRedirects = redirects })
+	}
+	atOnce := fallback.WithBreaker(gobreaker.Settings{ReadyToTrip: func(gobreaker.Counts) bool { return true }})
+	engines := map[string]*core.Locks{}
+	for name, rdb := range map[string]redis.UniversalClient{
+		"no redirects": following(-1), "2 redirects": following(2), "3 redirects": following(3), "1000 redirects": following(1000),
+		"a wrapper": struct{ redis.UniversalClient }{following(2)},
+	} {
+		engines[name] = engine(t, fallback.Wrap(core.Redis(rdb), atOnce))
+		release(t, acquire(t, engines[name], "order:0"))
+	}
+	cluster.StartMigration("order:0").MoveKeys()
+	var callers sync.WaitGroup
+	for name, locks := range engines {
+		callers.Go(func() {
+			lease, err := locks.Acquire(t.Context(), "order:0", core.WithFair()) // plain commands may get through
+			if !errors.Is(err, core.ErrUnavailable) {
+				t.Errorf("with %s: degraded %v, error %v", name, lease.Degraded(), err)
+			}
+			release(t, lease)
+		})
+	}
+	callers.Wait()
 }
 
 func TestAMasterOfAClusterDies(t *testing.T) {

@@ -25,6 +25,8 @@ func (rt *route) explain(r *request, err error) error {
 		return fmt.Errorf("%w: %w", driver.ErrDenied, err)
 	case !rt.any.alone && says(err, "MOVED", "ASK"): // to a client of one server
 		return fmt.Errorf("%w: the server is one of a Cluster, which needs a client for it: %w", driver.ErrInvalidOption, err)
+	case says(err, "MOVED", "ASK"): // with which word a Cluster's client gives up depends on its MaxRedirects
+		return fmt.Errorf("%w: %w: %w", driver.ErrUnavailable, errMoving, err)
 	case says(err, "WRONGTYPE"):
 		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
 	case !r.lost && !r.took && (unsent(err) || says(err, refusals...)):
@@ -32,6 +34,12 @@ func (rt *route) explain(r *request, err error) error {
 	}
 	return fmt.Errorf("%w: %w", driver.ErrUnavailable, err)
 }
+
+// moving tells whether the server is well, and the slot is on its way to another or has gone there.
+func moving(err error) bool { return says(err, "TRYAGAIN", "ASK", "MOVED") }
+
+// errMoving says so with the one word by which a fallback tells it from an outage.
+const errMoving = rephrased("TRYAGAIN the slot of the lock is on its way to another server")
 
 // rephrased is a reply of the server in other words.
 type rephrased string

@@ -51,7 +51,7 @@ type action interface {
 }
 
 // batch says with whom of its trip a request shares its commands, which halves the server's work for 128 callers. They are sent in this
-// order, so nobody is refused a key that his own trip frees.
+// order, so that what the batch of releases frees can be taken in the same trip.
 type batch int8
 
 const (
@@ -127,7 +127,7 @@ func (rt *route) one(r *request) error {
 		err = r.commands[0].Err()
 	}
 	if err != nil && strings.Contains(err.Error(), "to access a non local key") { // a script, in its midst
-		r.lost, err = true, rephrased("TRYAGAIN the slot of the lock is on its way to another server")
+		r.lost, err = true, errMoving
 	}
 	switch {
 	case err == nil, says(err, "NOSCRIPT"):
@@ -137,14 +137,14 @@ func (rt *route) one(r *request) error {
 	case isReply(err) && r.of > 1 && !says(err, refusals...): // perhaps because of another's key; a script has freed nothing then
 		r.batch = single
 		return rt.one(r)
-	case rt.strayed(err) && !r.anywhere && r.wait == 0:
+	case rt.strayed(err) && !r.anywhere && r.wait == 0, r.anywhere && moving(err) && time.Now().Before(r.until):
+		if r.anywhere {
+			time.Sleep(20 * time.Millisecond)
+		}
 		r.anywhere = true
-		return rt.one(r)
-	case r.anywhere && says(err, "TRYAGAIN", "ASK", "MOVED") && time.Now().Before(r.until): // the slot is on its way
-		time.Sleep(20 * time.Millisecond)
-		if again := rt.one(r); isReply(again) {
+		if again := rt.one(r); isReply(again) || !moving(err) {
 			return again
-		} // else the time is over, which says less
+		} // else the client has followed the slot in vain, which says nothing of the server that has answered
 	}
 	return err
 }
@@ -163,7 +163,7 @@ func (v verbatim) add(pipeline []redis.Cmder, _ []*request) []redis.Cmder {
 
 // strayed tells whether a server has failed with err such that another one of its Cluster may have the key now.
 func (rt *route) strayed(err error) bool {
-	return rt.cluster != nil && (says(err, "MOVED", "ASK", "TRYAGAIN", "CLUSTERDOWN") || unsent(err) || errors.Is(err, redis.ErrClosed))
+	return rt.cluster != nil && (moving(err) || says(err, "CLUSTERDOWN") || unsent(err) || errors.Is(err, redis.ErrClosed))
 }
 
 // node returns the server to ask.
