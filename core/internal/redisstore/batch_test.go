@@ -331,3 +331,55 @@ func (s *splitting) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 		return err
 	}
 }
+
+// Who has used up nearly all of his time does not cut short the trip of another: a release without its reply could not tell of a loss.
+func TestALateCallerAmongOthers(t *testing.T) {
+	rdb := redis.NewClient(&redis.Options{ContextTimeoutEnabled: true, MaxRetries: -1})
+	defer rdb.Close()
+	synctest.Test(t, func(t *testing.T) {
+		back := time.Now().Add(driver.TripLimit - 50*time.Millisecond)
+		rdb.AddHook(sluggish{back})
+		store := redisstore.New(rdb)
+		var all sync.WaitGroup
+		all.Go(func() { within(t, driver.TripLimit, func() { store.Extend(t.Context(), hold("late")) }) })
+		time.Sleep(time.Until(back) - 10*time.Millisecond)
+		all.Go(func() { store.Extend(t.Context(), hold("under way")) })
+		time.Sleep(time.Until(back) - time.Microsecond)
+		want(t, release(store, hold("k")), driver.ErrTaken)
+		all.Wait()
+	})
+}
+
+// sluggish is a hook in place of a server. To what it has kept waiting until back it says NOSCRIPT; to the rest, after 100 ms, that the
+// lock is another's.
+type sluggish struct{ back time.Time }
+
+func (s sluggish) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (s sluggish) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { return s.process(ctx, []redis.Cmder{cmd}) }
+}
+func (s sluggish) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return s.process
+}
+
+func (s sluggish) process(ctx context.Context, cmds []redis.Cmder) (err error) {
+	takes := 100 * time.Millisecond
+	if time.Until(s.back) > takes {
+		takes, err = time.Until(s.back), noScript{}
+	}
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(takes):
+	}
+	for _, cmd := range cmds {
+		cmd.(*redis.Cmd).SetVal("taken")
+		cmd.SetErr(err)
+	}
+	return err
+}
+
+type noScript struct{}
+
+func (noScript) Error() string { return "NOSCRIPT" }
+func (noScript) RedisError()   {}

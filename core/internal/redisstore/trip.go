@@ -76,7 +76,8 @@ type trip struct {
 // send has the server carry out r, and returns when each of its commands has a reply, or an error of its own. The error says why
 // there are none; the commands must not be looked at then.
 func (n *node) send(r *request) (err error) {
-	if n.alone || r.wait > 0 || r.large {
+	late := r.last && time.Until(r.until) < sendLimit // it would cut short the trip of others
+	if n.alone || r.wait > 0 || r.large || late {
 		err = n.sendAlone(r)
 	} else {
 		err = n.sendTogether(r)
