@@ -21,7 +21,10 @@ func TestSlotMoves(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	cluster := redistest.StartCluster(t, 3, 0)
-	store := open(t, cluster.Client())
+	store := open(t, documented(t, cluster))
+	for _, node := range cluster.Nodes() {
+		node.SetUser("locks", "resetkeys", "~*", "&*") // these locks have no prefix
+	}
 	must(t, release(store, acquire(t, store, hold("{slot}"))))
 	held, reader := acquire(t, store, hold("{slot}a")), hold("{slot}b")
 	reader.Kind = driver.Shared
@@ -51,6 +54,13 @@ func TestSlotMoves(t *testing.T) {
 	}
 	moved := cluster.MasterFor("{slot}a").Addr()
 	eventually(t, "the client knows the new master", func() bool { return store.Node(held.Key) == moved })
+	for _, node := range cluster.Nodes() {
+		for _, denied := range node.Client().ACLLog(ctx, 10).Val() {
+			if !strings.HasPrefix(denied.Object, "client") { // go-redis introduces itself, and does without
+				t.Errorf("the documented rights lack %s", denied.Object)
+			}
+		}
+	}
 }
 
 // A master that hangs holds up its own keys only, until its replica takes over.

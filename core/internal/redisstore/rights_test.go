@@ -1,13 +1,16 @@
 package redisstore_test
 
 import (
+	"errors"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/redistest"
 )
 
@@ -32,11 +35,35 @@ func TestServer(t *testing.T) {
 	run(t, server.NewClient(func(o *redis.Options) { o.Username, o.Password = "locks", "secret" }))
 }
 
-func TestCluster(t *testing.T) {
-	cluster := redistest.StartCluster(t, 3, 0)
+func TestCluster(t *testing.T) { run(t, documented(t, redistest.StartCluster(t, 3, 0))) }
+
+// documented returns a client with the rights that the documentation gives on a Cluster.
+func documented(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient {
 	for _, node := range cluster.Nodes() {
 		allow(t, node, 0)
 		allow(t, node, 1)
 	}
-	run(t, cluster.NewClient(func(o *redis.ClusterOptions) { o.Username, o.Password = "locks", "secret" }))
+	return cluster.NewClient(func(o *redis.ClusterOptions) { o.Username, o.Password = "locks", "secret" })
+}
+
+func TestRightsForOptions(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 1, 1)
+	for _, node := range cluster.Nodes() {
+		for line := range 3 {
+			allow(t, node, line)
+		}
+	}
+	store := open(t, cluster.NewClient(func(o *redis.ClusterOptions) {
+		o.Username, o.Password, o.ReadOnly, o.ClientName = "locks", "secret", true, "shop"
+	}))
+	h := hold("k")
+	h.Key.Prefix, h.Replicas, h.ReplicaTimeout = "drivertest:", 1, time.Second
+	eventually(t, "a lock", func() bool { // a new replica may take its time
+		_, err := store.Acquire(t.Context(), h)
+		if errors.Is(err, driver.ErrDenied) {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
 }
