@@ -19,7 +19,8 @@ func Local() Backend { return memory.New() }
 // timeouts do not change any outcome.
 //
 // The client's hooks, such as those of redisotel, see the commands for locks where its options have ContextTimeoutEnabled: true
-// and MaxRetries: -1: go-redis makes no client that obeys these and has the hooks of one that does not.
+// and MaxRetries: -1, and no ReadTimeout or WriteTimeout below 2 s: go-redis makes no client that obeys these and has the hooks of
+// one that does not.
 //
 // A nil client is an ErrInvalidOption of New, and so is a *redis.Ring, which sends a key to another server when the
 // first does not answer for a moment: two could hold it then. What else implements redis.UniversalClient is taken for

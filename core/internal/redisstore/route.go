@@ -103,21 +103,35 @@ func (rt *route) send(r *request) error {
 	if rt.wrong != nil { // nobody has asked Check
 		return rt.wrong
 	}
+	if rt.cluster != nil && !rt.loaded.Load() {
+		if err := rt.load(r); err != nil {
+			return err
+		}
+	}
 	for sends := 1; ; sends++ {
 		r.last = sends == mostSends || time.Until(r.until) < 2*(sendLimit+sendSlack)
 		r.counter = r.keys.counter(rt.bySlot.Load())
-		n := rt.node(r)
-		err := n.send(r)
+		err := rt.node(r).send(r)
 		if err != nil && rt.cluster != nil {
 			rt.cluster.ReloadState(r.ctx)
 		}
 		if !lost(err) || r.last || time.Until(r.until) < sendSlack {
-			if err == nil && n == rt.any {
-				rt.loaded.Store(true)
-			}
 			return err
 		}
 	}
+}
+
+// load has a Cluster's client learn the slots. Until then Node names no master, and a fallback takes the trouble of one for that of all.
+func (rt *route) load(r *request) error {
+	ctx, cancel := context.WithDeadline(r.ctx, r.until)
+	defer cancel()
+	return inTime(ctx, func() error {
+		_, err := rt.cluster.MasterForKey(ctx, "any")
+		if err == nil {
+			rt.loaded.Store(true)
+		}
+		return err
+	})
 }
 
 // one is send for an action of one command, whose error it returns. Where another server of a Cluster may have the key, it is asked.
@@ -142,9 +156,13 @@ func (rt *route) one(r *request) error {
 			time.Sleep(20 * time.Millisecond)
 		}
 		r.anywhere = true
-		if again := rt.one(r); isReply(again) || !moving(err) {
-			return again
-		} // else the client has followed the slot in vain, which says nothing of the server that has answered
+		again := rt.one(r)
+		if moving(err) && !isReply(again) { // the client has followed the slot in vain, which says nothing of the server that has answered
+			return rephrased(err.Error() + ", then: " + again.Error())
+		}
+		return again
+	case rt.strayed(err):
+		rt.cluster.ReloadState(r.ctx) // for whoever asks next
 	}
 	return err
 }
@@ -163,7 +181,7 @@ func (v verbatim) add(pipeline []redis.Cmder, _ []*request) []redis.Cmder {
 
 // strayed tells whether a server has failed with err such that another one of its Cluster may have the key now.
 func (rt *route) strayed(err error) bool {
-	return rt.cluster != nil && (moving(err) || says(err, "CLUSTERDOWN") || unsent(err) || errors.Is(err, redis.ErrClosed))
+	return rt.cluster != nil && (moving(err) || says(err, "CLUSTERDOWN", "READONLY") || unsent(err) || errors.Is(err, redis.ErrClosed))
 }
 
 // node returns the server to ask.

@@ -23,6 +23,7 @@ type node struct {
 	// alone: the client finds its way by itself, may send twice, and may not return in time. Each call has a goroutine of its own
 	// then, which is left behind if need be.
 	alone bool
+	waits chan struct{} // a place for each who waits for replicas, on a connection of his own: half of the pool is left to the others
 
 	mu       sync.Mutex
 	away     *trip // under way, and others wait for it
@@ -50,12 +51,14 @@ func newNode(rdb redis.UniversalClient) *node {
 	if !ok {
 		return &node{client: rdb, alone: true}
 	}
-	if o := client.Options(); !o.ContextTimeoutEnabled || o.MaxRetries != 0 {
+	o := client.Options()
+	interferes := func(timeout time.Duration) bool { return timeout != 0 && timeout < driver.TripLimit } // below 0 no deadline is set at all
+	if !o.ContextTimeoutEnabled || o.MaxRetries != 0 || interferes(o.ReadTimeout) || interferes(o.WriteTimeout) {
 		client = client.WithTimeout(driver.TripLimit) // each trip has its own limit
 		client.Options().ContextTimeoutEnabled = true
 		client.Options().MaxRetries = 0 // else a release whose reply was lost looks like a loss
 	}
-	n := &node{client: client, hooks: client == rdb}
+	n := &node{client: client, hooks: client == rdb, waits: make(chan struct{}, max(o.PoolSize/2, 1))}
 	n.enough = time.AfterFunc(patience, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -94,11 +97,24 @@ func (n *node) sendAlone(r *request) error {
 	ctx, cancel := context.WithTimeout(r.ctx, limit)
 	defer cancel()
 	commands := pack(r)
-	if !n.alone {
-		return exchange(ctx, n.client, commands)
+	if n.alone {
+		return inTime(ctx, func() error { return exchange(ctx, n.client, commands) })
 	}
+	if r.wait > 0 {
+		select {
+		case n.waits <- struct{}{}:
+			defer func() { <-n.waits }()
+		case <-ctx.Done():
+			return fmt.Errorf("half of the client's connections wait for replicas: %w", ctx.Err())
+		}
+	}
+	return exchange(ctx, n.client, commands)
+}
+
+// inTime runs f, which may not obey ctx, and leaves it behind when that ends.
+func inTime(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
-	go func() { done <- exchange(ctx, n.client, commands) }()
+	go func() { done <- f() }()
 	select {
 	case err := <-done:
 		return err

@@ -93,6 +93,7 @@ func TestServerHangs(t *testing.T) {
 	type wrapper struct{ redis.UniversalClient }
 	for _, rdb := range []redis.UniversalClient{
 		s.NewClient(func(o *redis.Options) { o.ReadTimeout = time.Minute }), wrapper{s.Client()},
+		s.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout = true, -1, -2 }),
 	} {
 		store := open(t, rdb)
 		h := acquire(t, store, hold("k"))
