@@ -208,6 +208,9 @@ func (b *backend) extendThere(ctx context.Context, n *node, h driver.Hold) (driv
 	}
 	switch {
 	case err == nil:
+		if h.Owner == n.owner { // what has failed works again; the renewals of others prove nothing, for a full server renews as well
+			n.sample(sent, h, nil)
+		}
 		if grant, err = b.granted(ctx, n, h, sent, grant, b.local.Extend); err != nil && anew {
 			b.undo(n, h) // its release may have come before
 		}

@@ -28,6 +28,7 @@ type node struct {
 	since   time.Time // when it went away, or was back
 	sampled time.Time // when the breaker was last told
 	failure error     // and of what
+	owner   string    // by whose call
 	retries bool      // it is asked again and again whether it is back
 	writing bool      // what is held here is written there, and everybody else waits
 	taken   int       // how much of it others had taken
@@ -89,7 +90,7 @@ func (n *node) sample(sent time.Time, h driver.Hold, err error) {
 	if n.away() || sent.Before(n.since) || excused(h, err) || alike && now.Sub(n.sampled) < sampleTime {
 		return
 	}
-	n.sampled, n.failure = now, err
+	n.sampled, n.failure, n.owner = now, err, h.Owner
 	if done, refused := n.breaker.Allow(); refused == nil {
 		done(err)
 	}

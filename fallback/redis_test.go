@@ -227,6 +227,7 @@ func TestASlotOnItsWayIsNoOutageWithAnyClient(t *testing.T) {
 		engines[name] = engine(t, fallback.Wrap(core.Redis(rdb), atOnce))
 		release(t, acquire(t, engines[name], "order:0"))
 	}
+	engines["its first call"] = engine(t, fallback.Wrap(core.Redis(following(1000)), atOnce))
 	cluster.StartMigration("order:0").MoveKeys()
 	var callers sync.WaitGroup
 	for name, locks := range engines {

@@ -1,0 +1,111 @@
+package fallback_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/internal/redistest"
+)
+
+// Here are troubles that are no outage of a key's server. Taken for one, they would give the key a second holder.
+
+// stillBusy fails unless locks is refused key, which another process holds.
+func stillBusy(t *testing.T, locks *core.Locks, key string, opts ...core.Option) {
+	t.Helper()
+	if lease, err := locks.Acquire(t.Context(), key, opts...); !errors.Is(err, core.ErrNotAcquired) {
+		release(t, lease)
+		t.Fatalf("beside the holder of %s: error %v, breakers %v", key, err, states(locks))
+	}
+}
+
+// The former master runs scripts for a client that reads from replicas, and says READONLY where others hear MOVED.
+func TestAPlannedFailoverIsNoOutage(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 3, 1)
+	ways := map[*core.Locks]core.Option{}
+	for _, option := range []core.Option{core.WithFair(), core.WithReplicas(1, time.Second)} {
+		locks := engine(t, fallback.Wrap(core.Redis(cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadOnly = true }))))
+		release(t, acquire(t, locks, "k"))
+		ways[locks] = option
+	}
+	cluster.Failover("k")
+	cluster.WaitOK()
+	for locks, option := range ways {
+		lease := acquire(t, locks, "k", option, core.WithWait(10*time.Second))
+		if lease.Degraded() {
+			t.Errorf("a degraded lease, breakers %v", states(locks))
+		}
+		release(t, lease)
+	}
+}
+
+func TestAFirstCallToADeadMasterConcernsNoOther(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 3, 0, redistest.WithArgs("--cluster-require-full-coverage", "no"))
+	defer release(t, acquire(t, engine(t, core.Redis(cluster.Client())), "a"))
+	locks := engine(t, fallback.Wrap(core.Redis(cluster.Client())))
+	cluster.MasterFor("b").Kill() // a is in the last third of the slots, b in the first
+	release(t, acquire(t, locks, "b", core.WithWait(time.Minute)))
+	stillBusy(t, locks, "a")
+}
+
+// V19, with more callers than the client has connections.
+func TestACrowdThatWaitsForReplicasIsNoOutage(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	defer release(t, acquire(t, engine(t, core.Redis(s.Client())), "k"))
+	locks := engine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) { o.PoolSize = 4 }))))
+	var crowd sync.WaitGroup
+	defer crowd.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+	defer cancel()
+	for i := 0; ctx.Err() == nil; i++ {
+		for j := range 5 {
+			crowd.Go(func() {
+				locks.Acquire(ctx, fmt.Sprint(i, ":", j), core.WithReplicas(1, time.Second), core.WithWait(core.Forever))
+			})
+		}
+		time.Sleep(250 * time.Millisecond)
+		stillBusy(t, locks, "k")
+	}
+}
+
+// V20, in a process that does nothing but renew.
+func TestBlipsBetweenRenewalsAreNoOutage(t *testing.T) {
+	for _, f := range []fault{down, hung} {
+		bubble(t, func(t *testing.T) {
+			s := newStore()
+			locks := engine(t, fallback.Wrap(s))
+			defer release(t, acquire(t, engine(t, s), "k"))
+			lease := acquire(t, locks, "leader", core.WithTTL(9*time.Second))
+			defer release(t, lease)
+			for range 3 {
+				time.Sleep(3 * time.Second)
+				s.set("leader", f)
+				time.AfterFunc(30*time.Millisecond, func() { s.set("leader", none) })
+				_ = lease.Extend(t.Context(), time.Second)
+			}
+			stillBusy(t, locks, "k")
+		})
+	}
+}
+
+// The options are those with which a client keeps its hooks.
+func TestAnImpatientClientIsNoOutage(t *testing.T) {
+	t.Parallel()
+	s := redistest.Start(t)
+	defer release(t, acquire(t, engine(t, core.Redis(s.Client())), "k"))
+	for _, limits := range [][2]time.Duration{{time.Nanosecond, time.Minute}, {time.Minute, time.Nanosecond}} {
+		stillBusy(t, engine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) {
+			o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout, o.WriteTimeout = true, -1, limits[0], limits[1]
+		})))), "k")
+	}
+}
