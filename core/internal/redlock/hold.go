@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -138,7 +139,7 @@ func (v *votes) holder() (busy *driver.NotAcquiredError, nodes int) {
 	for _, one := range v.refusals {
 		same := 0
 		for _, other := range v.refusals {
-			if one.Completed == other.Completed && (one.Completed || signature(one.Note) == signature(other.Note)) {
+			if agree(one, other) {
 				same++
 			}
 		}
@@ -147,6 +148,14 @@ func (v *votes) holder() (busy *driver.NotAcquiredError, nodes int) {
 		}
 	}
 	return busy, nodes
+}
+
+// agree tells whether two nodes tell of the same holder, or of completed work with the same result.
+func agree(a, b *driver.NotAcquiredError) bool {
+	if a.Completed || b.Completed {
+		return a.Completed == b.Completed && bytes.Equal(a.Result, b.Result)
+	}
+	return signature(a.Note) == signature(b.Note)
 }
 
 // verdict says why there is no majority.

@@ -644,3 +644,21 @@ func TestFencesGrowWhenAForceReleaseIsForgotten(t *testing.T) {
 		}
 	})
 }
+
+// Where two have done the work, and the second answer has reached some nodes first, all who ask are given the same: the majority's.
+func TestTheAnswerIsThatOfTheMajority(t *testing.T) {
+	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		for i, result := range []string{"second", "first", "first", "first", "second"} {
+			_, _ = nodes[i].memory().Release(t.Context(), hold("k"), driver.After{Keep: time.Minute, Result: []byte(result), Late: true})
+		}
+		for range 50 {
+			var busy *driver.NotAcquiredError
+			if err := attempt(r); !errors.As(err, &busy) {
+				t.Fatal(err)
+			}
+			if !busy.Completed || string(busy.Result) != "first" {
+				t.Fatalf("completed %v, with %q", busy.Completed, busy.Result)
+			}
+		}
+	})
+}
