@@ -2,6 +2,7 @@ package otellock
 
 import (
 	"math"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ const (
 
 // breaker holds the counts of one breaker.
 type breaker struct {
+	mu          sync.Mutex // a scrape sees all of a change or nothing of it
 	state       counters
 	transitions map[[2]string]*transition
 }
@@ -27,7 +29,7 @@ type breaker struct {
 // transition counts each event once, though every engine over the same fallback tells it.
 type transition struct {
 	*counter
-	last atomic.Int64 // when the last one was
+	last int64 // when the last one was
 }
 
 var breakerStates = []string{"closed", "open", "half-open"}
@@ -41,6 +43,8 @@ var breakerTransitions = [][2]string{
 func (t *Tracer) Breaker(e core.BreakerEvent) {
 	id := nodeID{e.Backend, e.Node}
 	b, _ := t.breakers.load(id, func() *breaker { return t.newBreaker(id) })
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for state, c := range b.state {
 		var here int64
 		if state == e.To {
@@ -49,7 +53,8 @@ func (t *Tracer) Breaker(e core.BreakerEvent) {
 		c.n.Store(here)
 	}
 	at := e.At.UnixNano()
-	if c, ok := b.transitions[[2]string{e.From, e.To}]; ok && c.last.Swap(at) != at {
+	if c, ok := b.transitions[[2]string{e.From, e.To}]; ok && c.last != at {
+		c.last = at
 		c.add(1)
 	}
 }
@@ -97,6 +102,8 @@ func (t *Tracer) grant(backend, reason string) *counter {
 
 func (t *Tracer) collectFallback(o metric.Observer) {
 	t.breakers.all(func(_ nodeID, b *breaker) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
 		b.state.observe(o, t.breakerState)
 		for _, c := range b.transitions {
 			c.observe(o, t.breakerTransitions)

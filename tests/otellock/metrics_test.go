@@ -300,6 +300,33 @@ func TestBreaker(t *testing.T) {
 	}
 }
 
+// Whenever it is scraped, a breaker is in one state: the one to which its transitions lead.
+func TestBreakerChangesAtOnce(t *testing.T) {
+	l := newLab(t)
+	event := core.BreakerEvent{To: "closed", At: time.Now()}
+	l.Breaker(event)
+	var changing sync.WaitGroup
+	t.Cleanup(changing.Wait)
+	changing.Go(func() {
+		for i := 1; t.Context().Err() == nil; i++ {
+			event.From, event.To, event.At = event.To, breakerStates[i%3], event.At.Add(time.Second)
+			l.Breaker(event)
+		}
+	})
+	for range 200 {
+		scrape := l.collect()
+		var transitions int64
+		for _, p := range scrape["latchkit.breaker.transitions"].(metricdata.Sum[int64]).DataPoints {
+			transitions += p.Value
+		}
+		for _, p := range scrape["latchkit.breaker.state"].(metricdata.Sum[int64]).DataPoints {
+			if state, _ := p.Attributes.Value(attrState); (p.Value == 1) != (state.AsString() == breakerStates[transitions%3]) {
+				t.Fatalf("%s is %d after %d transitions", state.AsString(), p.Value, transitions)
+			}
+		}
+	}
+}
+
 func TestClockOffset(t *testing.T) {
 	l := newLab(t)
 	l.ClockOffset("redlock", "a:1", 5*time.Second)
