@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -304,4 +306,38 @@ func TestASlotThatStaysOnItsWay(t *testing.T) {
 	if !errors.Is(err, driver.ErrUnavailable) || !strings.Contains(err.Error(), "TRYAGAIN") {
 		t.Error(err)
 	}
+}
+
+// A process that was idle during a failover goes to the new master once the old one has refused it. By default each refusal takes
+// go-redis 400 ms, and five are more than a call has.
+func TestDeadMasterIsDialedOnce(t *testing.T) {
+	t.Parallel()
+	const dead = ":1"
+	promoted := redistest.Start(t)
+	eventually(t, "a client that dials once, as all do on a machine that is not busy", func() bool {
+		var dials atomic.Int64
+		rdb := redis.NewClusterClient(&redis.ClusterOptions{
+			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+				master := dead
+				if dials.Load() > 0 {
+					time.Sleep(5 * time.Millisecond) // the network
+					master = promoted.Addr()
+				}
+				return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: master}}}}, nil
+			},
+			NewClient: func(o *redis.Options) *redis.Client {
+				o.DialerRetries = 1
+				return redis.NewClient(o)
+			},
+			Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if addr == dead {
+					dials.Add(1)
+				}
+				return new(net.Dialer).DialContext(ctx, network, addr)
+			},
+		})
+		defer rdb.Close()
+		_, err := open(t, rdb).Acquire(t.Context(), hold(driver.NewOwner()))
+		return err == nil && dials.Load() == 1
+	})
 }

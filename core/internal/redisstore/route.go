@@ -97,6 +97,9 @@ func (rt *route) to(rdb redis.UniversalClient) error {
 // mostSends is how often the same is sent at most while no reply comes.
 const mostSends = 4
 
+// slotPause is for a slot to move on, or for the client to learn where it is: it does so in the background, and does not say when.
+const slotPause = 20 * time.Millisecond
+
 // send has r's server carry it out: its commands have their replies then. It is sent again when none come. That does no harm: an
 // owner who has the key already is granted it again.
 func (rt *route) send(r *request) error {
@@ -114,6 +117,9 @@ func (rt *route) send(r *request) error {
 		err := rt.node(r).send(r)
 		if err != nil && rt.cluster != nil {
 			rt.cluster.ReloadState(r.ctx)
+			if unsent(err) { // else a master that is long dead is dialed up to four times more, for 400 ms each
+				time.Sleep(min(slotPause, time.Until(r.until)))
+			}
 		}
 		if !lost(err) || r.last || time.Until(r.until) < sendSlack {
 			return err
@@ -153,7 +159,7 @@ func (rt *route) one(r *request) error {
 		return rt.one(r)
 	case rt.strayed(err) && !r.anywhere && r.wait == 0, r.anywhere && moving(err) && time.Now().Before(r.until):
 		if r.anywhere {
-			time.Sleep(20 * time.Millisecond)
+			time.Sleep(slotPause)
 		}
 		r.anywhere = true
 		again := rt.one(r)
