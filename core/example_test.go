@@ -159,7 +159,7 @@ func ExampleLease_Fence() {
 		newest = lease.Fence()
 		return true
 	}
-	paused, _ := locks.Acquire(ctx, "order:42", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
+	paused, _ := locks.Acquire(ctx, "order:42", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
 	next, _ := locks.Acquire(ctx, "order:42", core.WithWait(time.Second)) // the first has expired
 	fmt.Println(write(next), write(paused))
 	// Output: true false

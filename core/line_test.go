@@ -135,56 +135,62 @@ func TestPastOutageIsNotTheReasonOfALaterWait(t *testing.T) {
 }
 
 func TestLossIsToldToAllWhoReentered(t *testing.T) {
-	locks := newLocks(t, core.Local())
-	outer := acquire(t, locks, "order:42", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
-	inner, err := locks.Acquire(outer.Context(), "order:42")
-	must(t, err)
-	<-outer.Context().Done()
-	wantErr(t, inner.Complete(context.Background(), []byte("paid"), time.Minute), core.ErrLost)
-	wantErr(t, outer.Release(context.Background()), core.ErrLost)
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		outer := acquire(t, locks, "order:42", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
+		inner, err := locks.Acquire(outer.Context(), "order:42")
+		must(t, err)
+		<-outer.Context().Done()
+		wantErr(t, inner.Complete(context.Background(), []byte("paid"), time.Minute), core.ErrLost)
+		wantErr(t, outer.Release(context.Background()), core.ErrLost)
+	})
 }
 
 // The lease ran out while the store was away. Its answer is kept from then on, though the store does not have it yet.
 func TestLateAnswerIsKeptInThisProcess(t *testing.T) {
-	var full atomic.Bool
-	released := make(chan struct{}, 100)
-	locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
-		if call != "release" {
+	synctest.Test(t, func(t *testing.T) {
+		var full atomic.Bool
+		released := make(chan struct{}, 100)
+		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+			if call != "release" {
+				return nil
+			}
+			released <- struct{}{}
+			if full.Load() {
+				return core.ErrUnavailable
+			}
 			return nil
+		}})
+		lease := acquire(t, locks, "order:42", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
+		<-lease.Context().Done()
+		<-released
+		synctest.Wait()
+		full.Store(true)
+		defer full.Store(false)
+		wantErr(t, lease.Complete(context.Background(), []byte("paid"), time.Minute), core.ErrLost)
+		_, err := locks.Acquire(context.Background(), "order:42")
+		var done *core.NotAcquiredError
+		if !errors.As(err, &done) || string(done.Result) != "paid" {
+			t.Errorf("got %v, want the answer that was kept", err)
 		}
-		released <- struct{}{}
-		if full.Load() {
-			return core.ErrUnavailable
-		}
-		return nil
-	}})
-	lease := acquire(t, locks, "order:42", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
-	<-lease.Context().Done()
-	<-released
-	time.Sleep(10 * time.Millisecond)
-	full.Store(true)
-	defer full.Store(false)
-	wantErr(t, lease.Complete(context.Background(), []byte("paid"), time.Minute), core.ErrLost)
-	_, err := locks.Acquire(context.Background(), "order:42")
-	var done *core.NotAcquiredError
-	if !errors.As(err, &done) || string(done.Result) != "paid" {
-		t.Errorf("got %v, want the answer that was kept", err)
-	}
+	})
 }
 
 // The store gives a lease another minute, and its answer comes after the deadline: the lease has ended by then, and stays so.
 func TestLateRenewalRevivesNothing(t *testing.T) {
-	answer := make(chan struct{})
-	locks := newLocks(t, lateExtend{core.Local(), answer})
-	lease := acquire(t, locks, "order:42", core.WithTTL(50*time.Millisecond), core.WithoutRenewal())
-	extended := make(chan error, 1)
-	go func() { extended <- lease.Extend(context.Background(), time.Minute) }()
-	<-lease.Context().Done()
-	close(answer)
-	wantErr(t, <-extended, core.ErrLost)
-	wantErr(t, context.Cause(lease.Context()), core.ErrLost)
-	wantErr(t, lease.Release(context.Background()), core.ErrLost)
-	release(t, acquire(t, locks, "order:42"))
+	synctest.Test(t, func(t *testing.T) {
+		answer := make(chan struct{})
+		locks := newLocks(t, lateExtend{core.Local(), answer})
+		lease := acquire(t, locks, "order:42", core.WithTTL(50*time.Millisecond), core.WithoutRenewal())
+		extended := make(chan error, 1)
+		go func() { extended <- lease.Extend(context.Background(), time.Minute) }()
+		<-lease.Context().Done()
+		close(answer)
+		wantErr(t, <-extended, core.ErrLost)
+		wantErr(t, context.Cause(lease.Context()), core.ErrLost)
+		wantErr(t, lease.Release(context.Background()), core.ErrLost)
+		release(t, acquire(t, locks, "order:42"))
+	})
 }
 
 // lateExtend is a Backend that extends at once, and says so when it may.

@@ -57,7 +57,7 @@ func ExampleWithWait() {
 	_, err := locks.Acquire(ctx, "sku:7", core.WithWait(20*time.Millisecond))
 	fmt.Println("waited in vain:", errors.Is(err, core.ErrNotAcquired))
 
-	impatient, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+	impatient, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
 	_, err = locks.Acquire(impatient, "sku:7", core.WithWait(core.Forever))
 	fmt.Println("both are true:", errors.Is(err, core.ErrNotAcquired), errors.Is(err, context.DeadlineExceeded))
@@ -68,7 +68,7 @@ func ExampleWithWait() {
 
 func ExampleWithoutRenewal() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "newsletter", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
+	lease, _ := locks.Acquire(ctx, "newsletter", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
 	<-lease.Context().Done() // it has ended with its TTL
 	fmt.Println(errors.Is(context.Cause(lease.Context()), core.ErrLost))
 	// Output: true

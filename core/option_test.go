@@ -3,6 +3,7 @@ package core_test
 import (
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
@@ -63,18 +64,20 @@ func TestTimesOutOfRange(t *testing.T) {
 }
 
 func TestOptionsAtTheirBounds(t *testing.T) {
-	locks := newLocks(t, core.Local())
-	for _, opt := range []core.Option{core.WithTTL(10 * time.Millisecond), core.WithTTL(24 * time.Hour),
-		core.WithWait(0), core.WithWait(core.Forever), core.WithMaxHold(time.Millisecond), core.WithLimit(1),
-		core.WithLimit(1 << 20), core.WithLabel(strings.Repeat("x", 128)), core.WithTracer(nil), nil} {
-		lease, err := locks.Acquire(t.Context(), "k", opt)
-		if err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		for _, opt := range []core.Option{core.WithTTL(10 * time.Millisecond), core.WithTTL(24 * time.Hour),
+			core.WithWait(0), core.WithWait(core.Forever), core.WithMaxHold(time.Millisecond), core.WithLimit(1),
+			core.WithLimit(1 << 20), core.WithLabel(strings.Repeat("x", 128)), core.WithTracer(nil), nil} {
+			lease, err := locks.Acquire(t.Context(), "k", opt)
+			if err != nil {
+				t.Error(err)
+			}
+			lease.Release(t.Context())
 		}
-		lease.Release(t.Context())
-	}
-	_, err := locks.Acquire(t.Context(), "k", core.WithShared(), core.WithLimit(2))
-	wantErr(t, err, core.ErrInvalidOption)
+		_, err := locks.Acquire(t.Context(), "k", core.WithShared(), core.WithLimit(2))
+		wantErr(t, err, core.ErrInvalidOption)
+	})
 }
 
 func TestNewRefusesNil(t *testing.T) {

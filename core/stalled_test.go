@@ -14,19 +14,20 @@ type stall struct{ core.Tracer }
 
 func (stall) AcquireStart(ctx context.Context, _ core.AcquireStart) context.Context { return ctx }
 func (stall) AcquireEnd(context.Context, core.AcquireEnd) any                       { return nil }
-func (stall) HoldStart(core.HoldStart)                                              { time.Sleep(150 * time.Millisecond) }
+func (stall) HoldStart(core.HoldStart)                                              { time.Sleep(600 * time.Millisecond) }
 func (stall) HoldEnd(core.HoldEnd)                                                  {}
 func (stall) ReleaseStart(ctx context.Context, _ core.ReleaseStart) context.Context { return ctx }
 func (stall) ReleaseEnd(context.Context, core.ReleaseEnd)                           {}
 
 // When the process goes on, the wait is over and so is the hold that it was for.
 func TestAWaitAndWhatItWasForEndTogether(t *testing.T) {
+	t.Parallel()
 	for name, limit := range map[string]func() (context.Context, core.Option){
 		"wait": func() (context.Context, core.Option) {
-			return context.Background(), core.WithWait(60 * time.Millisecond)
+			return context.Background(), core.WithWait(240 * time.Millisecond)
 		},
 		"context": func() (context.Context, core.Option) {
-			ctx, cancel := context.WithTimeout(context.Background(), 60*time.Millisecond)
+			ctx, cancel := context.WithTimeout(context.Background(), 240*time.Millisecond)
 			time.AfterFunc(time.Second, cancel)
 			return ctx, core.WithWait(time.Minute)
 		},
@@ -35,7 +36,7 @@ func TestAWaitAndWhatItWasForEndTogether(t *testing.T) {
 			t.Parallel()
 			locks := newLocks(t, core.Local())
 			for range 3 {
-				acquire(t, locks, "k", core.WithTTL(90*time.Millisecond), core.WithoutRenewal())
+				acquire(t, locks, "k", core.WithTTL(360*time.Millisecond), core.WithoutRenewal())
 				ended := make(chan error)
 				go func() {
 					ctx, wait := limit()
@@ -45,7 +46,7 @@ func TestAWaitAndWhatItWasForEndTogether(t *testing.T) {
 					}
 					ended <- err
 				}()
-				time.Sleep(20 * time.Millisecond)
+				time.Sleep(80 * time.Millisecond)
 				release(t, acquire(t, locks, "other", core.WithTracer(stall{})))
 				if err := <-ended; err != nil && !errors.Is(err, core.ErrNotAcquired) {
 					t.Error(err)

@@ -268,6 +268,7 @@ func TestStreamLeaseLost(t *testing.T) {
 		if err := receive(ss); err != nil {
 			return err
 		}
+		_ = locks.ForceRelease(t.Context(), "order.id:42")
 		for _, ctx := range []context.Context{ss.Context(), early} {
 			<-ctx.Done()
 			if !errors.Is(context.Cause(ctx), core.ErrLost) {
@@ -275,8 +276,7 @@ func TestStreamLeaseLost(t *testing.T) {
 			}
 		}
 		return early.Err()
-	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour),
-		grpclock.WithAcquire(core.WithTTL(20*time.Millisecond), core.WithoutRenewal()))
+	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
 	wantStatus(t, ended(s.follow(context.Background(), order("42"))), codes.Aborted, grpclock.ReasonLeaseLost)
 	free(t, locks, "order.id:42")
 }

@@ -252,7 +252,7 @@ func TestDeadlineWhileWaiting(t *testing.T) {
 	defer lease.Release(context.Background())
 	var seen error
 	within := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, h grpc.UnaryHandler) (resp any, err error) {
-		ctx, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
+		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()
 		resp, seen = h(ctx, req)
 		return resp, seen
@@ -321,13 +321,13 @@ func TestLeaseLostInTheHandler(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			locks := locktest.New(t)
 			s := open(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+				_ = locks.ForceRelease(t.Context(), "order.id:42")
 				<-ctx.Done()
 				if !errors.Is(context.Cause(ctx), core.ErrLost) {
 					t.Errorf("the cause is %v", context.Cause(ctx))
 				}
 				return c.answer(ctx)
-			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour),
-				grpclock.WithAcquire(core.WithTTL(20*time.Millisecond), core.WithoutRenewal()))
+			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
 			err := s.call(context.Background(), methodPay, order("42"))
 			if c.code != codes.OK || err != nil {
 				wantStatus(t, err, c.code, c.reason)

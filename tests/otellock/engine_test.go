@@ -366,53 +366,57 @@ func TestEngineWaitsInAnOutage(t *testing.T) {
 
 // One breaker opens once, however many engines hear of it.
 func TestEnginesOverOneFallback(t *testing.T) {
-	l := newLab(t)
-	var down atomic.Bool
-	backend := fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler)))
-	first, second := l.locks(backend), l.locks(backend)
-	down.Store(true)
-	eventually(t, "the breaker to open", func() bool {
-		lease, err := first.Acquire(context.Background(), "k")
-		if err == nil {
-			lease.Release(context.Background())
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		var down atomic.Bool
+		backend := fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler)))
+		first, second := l.locks(backend), l.locks(backend)
+		down.Store(true)
+		eventually(t, "the breaker to open", func() bool {
+			lease, err := first.Acquire(context.Background(), "k")
+			if err == nil {
+				lease.Release(context.Background())
+			}
+			return err == nil
+		})
+		eventually(t, "both to hear of it", func() bool { return second.Breakers()[0].State == "open" })
+		down.Store(false)
+		eventually(t, "the breaker to close, which the Tracer is told after that", func() bool { return second.Breakers()[0].State == "closed" })
+		if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String("closed"), attrTo.String("open")); n != 1 {
+			t.Errorf("%d transitions", n)
 		}
-		return err == nil
 	})
-	eventually(t, "both to hear of it", func() bool { return second.Breakers()[0].State == "open" })
-	down.Store(false)
-	eventually(t, "the breaker to close, which the Tracer is told after that", func() bool { return second.Breakers()[0].State == "closed" })
-	if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String("closed"), attrTo.String("open")); n != 1 {
-		t.Errorf("%d transitions", n)
-	}
 }
 
 func TestEngineFallback(t *testing.T) {
-	l := newLab(t)
-	var down atomic.Bool
-	locks := l.locks(fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler))))
-	mustAcquire(t, locks, context.Background(), "before").Release(context.Background())
-	down.Store(true)
-	var lease *core.Lease
-	eventually(t, "the breaker to open", func() (ok bool) {
-		var err error
-		lease, err = locks.Acquire(context.Background(), "k")
-		return err == nil
+	synctest.Test(t, func(t *testing.T) {
+		l := newLab(t)
+		var down atomic.Bool
+		locks := l.locks(fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler))))
+		mustAcquire(t, locks, context.Background(), "before").Release(context.Background())
+		down.Store(true)
+		var lease *core.Lease
+		eventually(t, "the breaker to open", func() (ok bool) {
+			var err error
+			lease, err = locks.Acquire(context.Background(), "k")
+			return err == nil
+		})
+		all := l.named("lock.acquire")
+		s := all[len(all)-1]
+		has(t, s, attrOutcome.String("acquired"), attrDegraded.Bool(true), attrFence.Int64(0))
+		if s.Status().Code != codes.Unset {
+			t.Errorf("status %v: a fallback is no error", s.Status())
+		}
+		if n, _ := l.sum("latchkit.fallback.grants", attrBackend.String("local"), attrReason.String("open")); n != 1 {
+			t.Errorf("%d grants", n)
+		}
+		eventually(t, "the breaker's word", func() bool { n, _ := l.sum("latchkit.breaker.state", attrState.String("open")); return n == 1 })
+		if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String("closed"), attrTo.String("open")); n != 1 {
+			t.Errorf("%d transitions", n)
+		}
+		lease.Release(context.Background())
+		l.quiet()
 	})
-	all := l.named("lock.acquire")
-	s := all[len(all)-1]
-	has(t, s, attrOutcome.String("acquired"), attrDegraded.Bool(true), attrFence.Int64(0))
-	if s.Status().Code != codes.Unset {
-		t.Errorf("status %v: a fallback is no error", s.Status())
-	}
-	if n, _ := l.sum("latchkit.fallback.grants", attrBackend.String("local"), attrReason.String("open")); n != 1 {
-		t.Errorf("%d grants", n)
-	}
-	eventually(t, "the breaker's word", func() bool { n, _ := l.sum("latchkit.breaker.state", attrState.String("open")); return n == 1 })
-	if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String("closed"), attrTo.String("open")); n != 1 {
-		t.Errorf("%d transitions", n)
-	}
-	lease.Release(context.Background())
-	l.quiet()
 }
 
 // The context with the acquire's span reaches the backend, so that its commands are children of the acquire.

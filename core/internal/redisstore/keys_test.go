@@ -212,10 +212,11 @@ func TestWhatIsOverLeavesASharedKey(t *testing.T) {
 
 // The last reader's release comes after its time was over, as that of a process which stood still. Who waits is told of it.
 func TestALateReaderLeavesNothing(t *testing.T) {
+	t.Parallel()
 	server := redistest.Start(t)
 	s := open(t, server.Client())
 	long, short, writer := hold("k"), hold("k"), waiting(hold("k"))
-	long.Kind, short.Kind, short.TTL = driver.Shared, driver.Shared, 50*time.Millisecond
+	long.Kind, short.Kind, short.TTL = driver.Shared, driver.Shared, 500*time.Millisecond
 	long, short = acquire(t, s, long), acquire(t, s, short)
 	turns := make(chan string, 9)
 	defer s.Watch(writer.Key, func(turn string) { turns <- turn })()

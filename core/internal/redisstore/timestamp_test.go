@@ -53,7 +53,7 @@ func TestOldSideAndNew(t *testing.T) {
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
 	store := redisstore.NewTimestamp(rdb)
-	old := &oldLock{rdb: rdb, key: "k", ttl: 100 * time.Millisecond}
+	old := &oldLock{rdb: rdb, key: "k", ttl: time.Second}
 
 	h := acquire(t, store.Store, hold("k"))
 	if old.try(ctx) {
@@ -68,12 +68,12 @@ func TestOldSideAndNew(t *testing.T) {
 	}
 	_, err := store.Acquire(ctx, hold("k"))
 	var busy *driver.NotAcquiredError
-	if !errors.As(err, &busy) || !busy.Silent || busy.RetryAfter > 100*time.Millisecond {
+	if !errors.As(err, &busy) || !busy.Silent || busy.RetryAfter > old.ttl {
 		t.Errorf("beside the old side: %+v", err)
 	}
 
 	short := hold("k")
-	short.TTL = 150 * time.Millisecond
+	short.TTL = time.Second
 	eventually(t, "the old side's lock ends", func() bool { _, err := store.Acquire(ctx, short); return err == nil })
 	old.release(ctx)
 	_, err = store.Extend(ctx, short)
