@@ -106,11 +106,10 @@ func (c *caller) acquire() (*Lease, error) {
 			}
 		}
 		c.awaitLeftovers()
-		sent := time.Now()
-		c.Owner, c.Since = driver.NewOwner(), sent // a hold is as old as its grant, however long it was waited for
+		c.Owner, c.Since = driver.NewOwner(), time.Now() // a hold is as old as its grant, however long it was waited for
 		grant, err := c.ask()
-		c.story.InBackend += time.Since(sent)
-		if lease, err := c.answered(sent, grant, err); lease != nil || err != nil {
+		c.story.InBackend += time.Since(c.Since)
+		if lease, err := c.answered(grant, err); lease != nil || err != nil {
 			return lease, err
 		}
 	}
@@ -213,7 +212,7 @@ func unsure(err error) bool {
 const mostAttempts = 4
 
 // answered says what comes of the backend's answer: a lease, an error, or neither when the caller goes on.
-func (c *caller) answered(sent time.Time, grant driver.Grant, err error) (*Lease, error) {
+func (c *caller) answered(grant driver.Grant, err error) (*Lease, error) {
 	locks, l := c.locks, c.line
 	locks.mu.Lock()
 	defer locks.unlock()
@@ -227,8 +226,8 @@ func (c *caller) answered(sent time.Time, grant driver.Grant, err error) (*Lease
 	granted := err == nil
 	done := l.completed(c) // not nil: the work was done here, so a grant is of no use
 	if granted && done == nil {
-		if err = c.tooLate(sent); err == nil {
-			return c.granted(sent, grant), nil
+		if err = c.tooLate(); err == nil {
+			return c.granted(grant), nil
 		}
 	}
 	// No lease comes of this answer. What was granted, or may be yet, is given back.
@@ -269,22 +268,22 @@ func (c *caller) answered(sent time.Time, grant driver.Grant, err error) (*Lease
 	return nil, l.refuse(c, err)
 }
 
-// tooLate returns why a grant that was asked for at sent is of no use any more, or nil.
-func (c *caller) tooLate(sent time.Time) error {
+// tooLate returns why the grant that has just come is of no use any more, or nil.
+func (c *caller) tooLate() error {
 	switch {
 	case c.locks.closed:
 		return ErrClosed
-	case !time.Now().Before(deadline(sent, c.TTL)):
+	case !time.Now().Before(deadline(c.Since, c.TTL)):
 		return fmt.Errorf("%w: the answer came after the TTL of %v had passed", ErrUnavailable, c.TTL)
 	}
 	return nil
 }
 
 // granted takes the caller out of the line, and begins its hold.
-func (c *caller) granted(sent time.Time, grant driver.Grant) *Lease {
+func (c *caller) granted(grant driver.Grant) *Lease {
 	l := c.line
 	l.leave(c)
-	lease := l.hold(c, sent, grant)
+	lease := l.hold(c, grant)
 	if l.forced != c.seen.forced {
 		l.locks.later(func() { go l.locks.checkForced(lease.hold) })
 	}

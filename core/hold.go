@@ -45,9 +45,9 @@ func deadline(sent time.Time, ttl time.Duration) time.Time {
 }
 
 // hold begins what the backend has granted to c, and returns its lease. mu is locked, as in all that follows.
-func (l *line) hold(c *caller, sent time.Time, grant driver.Grant) *Lease {
+func (l *line) hold(c *caller, grant driver.Grant) *Lease {
 	now := time.Now()
-	h := &hold{Hold: c.Hold, line: l, grant: grant, trip: now.Sub(c.Since), deadline: deadline(sent, c.TTL), renew: c.renew,
+	h := &hold{Hold: c.Hold, line: l, grant: grant, trip: now.Sub(c.Since), deadline: deadline(c.Since, c.TTL), renew: c.renew,
 		bound: c.Join != "" || grant.Ahead, after: free}
 	h.Fence = grant.Fence
 	h.leases = h.one[:0]
