@@ -66,7 +66,7 @@ func RedLock(nodes []redis.UniversalClient, opts ...RedLockOption) Backend {
 // RedLockOption sets how a RedLock behaves.
 type RedLockOption = redlock.Option
 
-// WithNodeTimeout bounds what one node may take to answer: 1 ms to 10 s, 250 ms unless set, and never more than a
+// WithNodeTimeout bounds what one node may take to answer: 1 ms to 10 s, 250 ms unless set, and never more than a second or a
 // quarter of a lock's TTL. A node that takes longer counts as silent.
 func WithNodeTimeout(d time.Duration) RedLockOption { return redlock.WithNodeTimeout(d) }
 

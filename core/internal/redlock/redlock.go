@@ -28,8 +28,7 @@ const (
 // Option sets how a RedLock behaves.
 type Option func(*RedLock)
 
-// WithNodeTimeout sets for how long a node is waited for: 1 ms to 10 s, 250 ms unless set, but never more than a second or than a
-// quarter of a lock's TTL. One that takes longer counts as silent.
+// WithNodeTimeout is core.WithNodeTimeout.
 func WithNodeTimeout(d time.Duration) Option {
 	return func(r *RedLock) { r.set(&r.timeout, "WithNodeTimeout", d, time.Millisecond, 10*time.Second) }
 }
@@ -39,8 +38,7 @@ func WithMaxTTL(d time.Duration) Option {
 	return func(r *RedLock) { r.set(&r.maxTTL, "WithMaxTTL", d, 10*time.Millisecond, 24*time.Hour) }
 }
 
-// WithStrictRestart has nodes without memory wait for the maximum TTL also when all of them have none, which is else taken for
-// their first start. So not even all of them restarting at once brings a second holder.
+// WithStrictRestart is core.WithStrictRestart.
 func WithStrictRestart() Option { return func(r *RedLock) { r.strict = true } }
 
 func (r *RedLock) set(to *time.Duration, option string, d, least, most time.Duration) {
