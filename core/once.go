@@ -48,7 +48,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 			value = made
 			return err
 		}
-		result, err := json.Marshal(made)
+		result, err := json.Marshal(&made)
 		if err == nil {
 			err = json.Unmarshal(result, &value)
 		}

@@ -123,3 +123,15 @@ func TestCompleteWithTooLargeAResultReleasesNothing(t *testing.T) {
 	}
 	release(t, lease)
 }
+
+// JSON finds the methods of a big.Int only where it can take its address.
+func TestOnceKeepsWhatMarshalsByPointer(t *testing.T) {
+	type invoice struct{ Cents big.Int }
+	locks := newLocks(t, core.Local())
+	for range 2 {
+		got, err := core.Once(t.Context(), locks, "k", time.Minute, func(context.Context) (invoice, error) { return invoice{*big.NewInt(5)}, nil })
+		if err != nil || got.Cents.Int64() != 5 {
+			t.Errorf("%v, %v", &got.Cents, err)
+		}
+	}
+}
