@@ -98,7 +98,8 @@ func (h *hold) lease(c *caller) *Lease {
 	*lease = Lease{locks: c.locks, hold: h, fence: h.Fence, parent: c.ctx, outer: c.outer}
 	h.leases = append(h.leases, lease)
 	if c.maxHold > 0 {
-		lease.maxHold = time.AfterFunc(c.maxHold, lease.overdue)
+		first := len(h.leases) == 1
+		lease.maxHold = time.AfterFunc(c.maxHold, func() { lease.overdue(first) })
 	}
 	return lease
 }

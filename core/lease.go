@@ -22,6 +22,7 @@ type Lease struct {
 
 	// Guarded by Locks.mu.
 	released bool
+	spent    bool  // its WithMaxHold is over
 	ended    error // why its context has ended; nil while it has not
 	maxHold  *time.Timer
 	ctx      context.Context // made when it is first asked for: most short holds never do
@@ -132,19 +133,21 @@ func (l *Lease) end(cause error) {
 	}
 }
 
-// overdue ends the lease's context after WithMaxHold.
-func (l *Lease) overdue() {
+// overdue ends the lease's context after WithMaxHold. first: it has re-entered no other.
+func (l *Lease) overdue(first bool) {
 	l.locks.mu.Lock()
 	defer l.locks.unlock()
 	h := l.hold
 	if l.released || h.over() {
 		return
 	}
-	if h.leases[0] == l { // one that re-entered must not end the renewal of others
+	l.end(ErrMaxHold)
+	l.spent = true
+	working := func(other *Lease) bool { return !other.spent }
+	if first || !slices.ContainsFunc(h.leases, working) { // one that re-entered must not end the renewal of others
 		h.renew = false
 		h.plan()
 	}
-	l.end(ErrMaxHold)
 }
 
 // Extend sets the lease's TTL to ttl (10 ms to 24 h) from now on, unless more is left: it never shortens, and never

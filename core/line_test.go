@@ -486,3 +486,22 @@ func TestPermitsWithDifferentLimits(t *testing.T) {
 		}
 	})
 }
+
+// The first lease is released before two that re-entered it. The key is renewed while one of them is within its time, and no longer.
+func TestMaxHoldOfOneWhoReenteredEndsNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		first := acquire(t, locks, "k")
+		ctx := context.WithoutCancel(first.Context())
+		short, err := locks.Acquire(ctx, "k", core.WithMaxHold(time.Second))
+		must(t, err)
+		long, err := locks.Acquire(ctx, "k", core.WithMaxHold(5*time.Minute))
+		must(t, err)
+		release(t, first)
+		for _, lease := range []*core.Lease{short, long} {
+			<-lease.Context().Done()
+			wantErr(t, context.Cause(lease.Context()), core.ErrMaxHold)
+		}
+		release(t, acquire(t, locks, "k", core.WithWait(time.Minute)))
+	})
+}

@@ -103,7 +103,7 @@ func WithWait(d time.Duration) Option {
 func WithoutRenewal() Option { return func(s *settings) { s.renew = false } }
 
 // WithMaxHold ends the lease's context with ErrMaxHold after d, at least 1 ms, and stops renewal. The key stays
-// until Release or until the TTL has passed. On a lease that re-enters another it ends the context only.
+// until Release or until the TTL has passed. On a lease that re-enters another it ends the context only, while others work on.
 func WithMaxHold(d time.Duration) Option {
 	return func(s *settings) {
 		require(s, d >= time.Millisecond, "WithMaxHold", d, "1ms or more")
