@@ -58,7 +58,10 @@ func TestStoppedProcessLearnsItsLoss(t *testing.T) {
 	}
 	must(t, holder.Process.Signal(syscall.SIGSTOP))
 	next := acquire(t, newLocks(t, core.Redis(rdb)), "k", core.WithWait(20*time.Second))
-	must(t, fencedWrite.Run(t.Context(), rdb, []string{"store"}, next.Fence()).Err())
+	if got, err := fencedWrite.Run(t.Context(), rdb, []string{"store"}, next.Fence()).Text(); got != "written" {
+		t.Fatalf("the next one's write with fence %d: %s, %v; %v", next.Fence(), got, err, rdb.Get(t.Context(), "store"))
+	}
+	must(t, rdb.LPush(t.Context(), "overtaken", 1).Err())
 	must(t, holder.Process.Signal(syscall.SIGCONT))
 	if got := says("late write: "); got != "refused" {
 		t.Errorf("the late write was %s", got)
@@ -83,7 +86,7 @@ func TestChildIsStopped(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // should its parent die
 	defer cancel()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
-	locks := newLocks(t, core.Redis(rdb), core.WithTTL(500*time.Millisecond))
+	locks := newLocks(t, core.Redis(rdb), core.WithTTL(time.Second))
 	lease := acquire(t, locks, "k")
 	write := func() string {
 		answer, err := fencedWrite.Run(ctx, rdb, []string{"store"}, lease.Fence()).Text()
@@ -101,6 +104,7 @@ func TestChildIsStopped(t *testing.T) {
 	case <-lease.Context().Done():
 	case <-ctx.Done():
 	}
+	must(t, rdb.BLPop(ctx, time.Minute, "overtaken").Err()) // on a busy machine the lease may be lost before the process is stopped
 	fmt.Println("late write:", write())
 	fmt.Println("context:", word(context.Cause(lease.Context())))
 	fmt.Println("release:", word(lease.Release(ctx)))

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"testing"
 )
 
 // Ports are taken below the range from which systems serve outgoing connections, or one of those might occupy a port
@@ -23,6 +24,17 @@ var ports struct {
 	sync.Mutex
 	claims []net.Listener
 	free   []int // taken at the front and put back at the end, so that a port rests between two servers
+}
+
+// Port returns a port that nobody listens on, and that no other test is given until this one ends.
+func Port(t testing.TB) int {
+	t.Helper()
+	port, err := takePort()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { returnPort(port) })
+	return port
 }
 
 func takePort() (int, error) {

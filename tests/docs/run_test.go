@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -25,6 +24,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/embedded"
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/redistest"
 )
 
 // patience is for the slowest machine; what is right ends within a few seconds.
@@ -260,10 +260,5 @@ func startRedis(t *testing.T) string {
 // freePort returns a port that nobody listens on, with a colon before it.
 func freePort(t *testing.T) string {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	return fmt.Sprintf(":%d", listener.Addr().(*net.TCPAddr).Port)
+	return fmt.Sprintf(":%d", redistest.Port(t))
 }

@@ -47,7 +47,7 @@ func TestServicesServeAndStop(t *testing.T) {
 			listen := "127.0.0.1" + freePort(t)
 			service := serve(t, listen, exec.Command(programOf(t, b)), "DOC_REDIS="+addr, "DOC_LISTEN="+listen)
 			if status := pay(t, listen, "42"); status != http.StatusOK {
-				t.Errorf("a payment is answered %d", status)
+				t.Fatalf("a payment is answered %d", status)
 			}
 			slow := fmt.Sprintf("slow%d", i)
 			answer := make(chan int)
