@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -108,4 +109,52 @@ func TestAnImpatientClientIsNoOutage(t *testing.T) {
 			o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout, o.WriteTimeout = true, -1, limits[0], limits[1]
 		})))), "k")
 	}
+}
+
+// A client asks a node by chance where the slots are, and that may be the master that has gone silent, whose replica has taken over.
+func TestAFormerMasterThatHangsIsNoOutage(t *testing.T) {
+	t.Parallel()
+	promoted := redistest.Start(t)
+	acquire(t, engine(t, core.Redis(promoted.Client())), "k")
+	for _, process := range []string{"idle", "new"} {
+		t.Run(process, func(t *testing.T) {
+			former := redistest.Start(t)
+			var over, asked atomic.Bool
+			rdb := redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+				master := promoted
+				if !over.Load() {
+					master = former
+				} else if !asked.Swap(true) {
+					<-t.Context().Done()
+				}
+				return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: master.Addr()}}}}, t.Context().Err()
+			}})
+			t.Cleanup(func() { _ = rdb.Close() })
+			locks := engine(t, fallback.Wrap(core.Redis(rdb)))
+			if process == "idle" {
+				release(t, acquire(t, locks, "before"))
+			}
+			former.Pause()
+			over.Store(true)
+			lease, err := locks.Acquire(t.Context(), "k")
+			if process == "idle" && errors.Is(err, core.ErrUnavailable) { // on a busy machine its last send may come too soon
+				lease, err = locks.Acquire(t.Context(), "k")
+			}
+			if release(t, lease); !errors.Is(err, core.ErrNotAcquired) {
+				t.Errorf("beside the holder: error %v, breakers %v", err, states(locks))
+			}
+		})
+	}
+}
+
+// For each connection go-redis asks the sentinels, under the client's own timeouts. These are the ones of docs/redis.md.
+func TestASentinelThatHangsIsNoOutage(t *testing.T) {
+	t.Parallel()
+	set := redistest.StartSentinel(t, 1, 3)
+	acquire(t, engine(t, core.Redis(set.Master().Client())), "k")
+	set.Sentinels()[0].Pause()
+	rdb := set.NewClient(func(o *redis.FailoverOptions) {
+		o.ReadTimeout, o.DialTimeout, o.MaxRetries, o.ConnMaxIdleTime = 200*time.Millisecond, 500*time.Millisecond, -1, -1
+	})
+	stillBusy(t, engine(t, fallback.Wrap(core.Redis(rdb))), "k")
 }

@@ -68,6 +68,7 @@ type route struct {
 	any     *node
 	cluster clusterClient // nil on one server
 	loaded  atomic.Bool   // the client knows the slots, so that it names masters at once
+	reloads atomic.Bool   // it is learning them anew, or has just done so
 	bySlot  atomic.Bool   // each slot has a fence counter of its own, and no command has keys of two
 	settled atomic.Bool   // a script has shown whether that has to be
 	masters sync.Map      // the *node of each *redis.Client that it has named: those of servers long gone take some KB each
@@ -76,7 +77,7 @@ type route struct {
 // clusterClient is a *redis.ClusterClient, or what embeds one.
 type clusterClient interface {
 	MasterForKey(ctx context.Context, key string) (*redis.Client, error)
-	ReloadState(ctx context.Context)
+	ForEachMaster(ctx context.Context, fn func(context.Context, *redis.Client) error) error
 }
 
 // to says which client it is, or returns why that one will not do.
@@ -116,7 +117,7 @@ func (rt *route) send(r *request) error {
 		r.counter = r.keys.counter(rt.bySlot.Load())
 		err := rt.node(r).send(r)
 		if err != nil && rt.cluster != nil {
-			rt.cluster.ReloadState(r.ctx)
+			rt.reload()
 			if unsent(err) { // else a master that is long dead is dialed up to four times more, for 400 ms each
 				time.Sleep(min(slotPause, time.Until(r.until)))
 			}
@@ -125,19 +126,6 @@ func (rt *route) send(r *request) error {
 			return err
 		}
 	}
-}
-
-// load has a Cluster's client learn the slots. Until then Node names no master, and a fallback takes the trouble of one for that of all.
-func (rt *route) load(r *request) error {
-	ctx, cancel := context.WithDeadline(r.ctx, r.until)
-	defer cancel()
-	return inTime(ctx, func() error {
-		_, err := rt.cluster.MasterForKey(ctx, "any")
-		if err == nil {
-			rt.loaded.Store(true)
-		}
-		return err
-	})
 }
 
 // one is send for an action of one command, whose error it returns. Where another server of a Cluster may have the key, it is asked.
@@ -168,7 +156,7 @@ func (rt *route) one(r *request) error {
 		}
 		return again
 	case rt.strayed(err):
-		rt.cluster.ReloadState(r.ctx) // for whoever asks next
+		rt.reload() // for whoever asks next
 	}
 	return err
 }

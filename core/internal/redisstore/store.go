@@ -34,7 +34,7 @@ var ownScripts = scripts{ownScript("acquire"), ownScript("extend"), ownScript("r
 func ownScript(action string) *script { return newScript(action+".lua", "line", "") }
 
 // New returns a store that uses rdb, which stays the caller's: it is neither closed nor changed, and its settings for retries and
-// timeouts change no outcome.
+// timeouts do not apply to our commands.
 func New(rdb redis.UniversalClient) *Store {
 	s := &Store{name: "redis", scripts: ownScripts}
 	s.watch.rdb, s.route.wrong = rdb, s.route.to(rdb)
