@@ -16,7 +16,7 @@ func Local() Backend { return memory.New() }
 
 // Redis returns a Backend on one Redis server, a Sentinel set or a Cluster, by the client's type. It needs Redis 6 or
 // newer, or Valkey. The client stays the caller's: it is neither closed nor changed, and its settings for retries and
-// timeouts do not change any outcome.
+// timeouts do not change any outcome, but for Sentinel: go-redis waits under them for a sentinel that hangs. See docs/redis.md.
 //
 // The client's hooks, such as those of redisotel, see the commands for locks where its options have ContextTimeoutEnabled: true
 // and MaxRetries: -1, and no ReadTimeout or WriteTimeout below 2 s: go-redis makes no client that obeys these and has the hooks of

@@ -66,8 +66,8 @@ func WithBreaker(st gobreaker.Settings) Option {
 	return func(s *settings) { s.breaker = st }
 }
 
-// WithMaxLocalHold bounds how long a lease lives without the store: it is lost with the renewal that would take it past d. 0, the
-// default, sets no bound.
+// WithMaxLocalHold bounds how long a lease is renewed without the store: it is lost with the renewal that would take it past d. The TTL
+// that it has is not cut short, so choose d above that. 0, the default, sets no bound.
 func WithMaxLocalHold(d time.Duration) Option {
 	return func(s *settings) {
 		s.require(d >= 0, "WithMaxLocalHold", d, "0 or more")
