@@ -1461,3 +1461,24 @@ func TestAClosedEngineLeavesTheReleasesOfOthers(t *testing.T) {
 		release(t, acquire(t, engine(t, s), "k", core.WithWait(10*time.Second)))
 	})
 }
+
+// The store is back, and could not be told of a lease yet. If it granted the key to another engine of this process, that one would be
+// refused here all the same, and the lease lost to nobody.
+func TestALeaseThatIsNotWrittenYetIsNotLostToItsOwnProcess(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		one, two := engine(t, b), engine(t, b)
+		s.set("", down)
+		lease := acquire(t, one, "k")
+		s.set("k", moves)
+		s.set("", none)
+		wantState(t, one, "", "closed")
+		s.set("k", none)
+		stillBusy(t, two, "k")
+		if err := lease.Extend(t.Context(), time.Minute); err != nil {
+			t.Error(err)
+		}
+		release(t, lease)
+	})
+}
