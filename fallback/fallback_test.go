@@ -1471,6 +1471,7 @@ func TestALeaseThatIsNotWrittenYetIsNotLostToItsOwnProcess(t *testing.T) {
 		one, two := engine(t, b), engine(t, b)
 		s.set("", down)
 		lease := acquire(t, one, "k")
+		wantState(t, one, "", "open")
 		s.set("k", moves)
 		s.set("", none)
 		wantState(t, one, "", "closed")
