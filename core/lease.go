@@ -144,11 +144,15 @@ func (l *Lease) overdue(first bool) {
 	}
 	l.end(ErrMaxHold)
 	l.spent = true
-	working := func(other *Lease) bool { return !other.spent }
-	if first || !slices.ContainsFunc(h.leases, working) { // one that re-entered must not end the renewal of others
+	if first || !h.wanted() { // one that re-entered must not end the renewal of others
 		h.renew = false
 		h.plan()
 	}
+}
+
+// wanted tells whether any lease on h is within its WithMaxHold, or has none. mu is locked.
+func (h *hold) wanted() bool {
+	return slices.ContainsFunc(h.leases, func(l *Lease) bool { return !l.spent })
 }
 
 // Extend sets the lease's TTL to ttl (10 ms to 24 h) from now on, unless more is left: it never shortens, and never
@@ -259,6 +263,10 @@ func (l *Lease) release(ctx context.Context, after driver.After) error {
 	}
 	if len(h.leases) > 1 {
 		h.leases = slices.DeleteFunc(h.leases, func(other *Lease) bool { return other == l })
+		if !h.wanted() {
+			h.renew = false
+			h.plan()
+		}
 		locks.unlock()
 		return nil
 	}

@@ -505,3 +505,16 @@ func TestMaxHoldOfOneWhoReenteredEndsNoOther(t *testing.T) {
 		release(t, acquire(t, locks, "k", core.WithWait(time.Minute)))
 	})
 }
+
+// One who re-entered hangs beyond his time. When the others have gone, the key ends with its TTL.
+func TestAnOverdueLeaseThatIsLeftAloneIsNotRenewed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		first := acquire(t, locks, "k")
+		hung, err := locks.Acquire(first.Context(), "k", core.WithMaxHold(time.Second))
+		must(t, err)
+		<-hung.Context().Done()
+		release(t, first)
+		release(t, acquire(t, locks, "k", core.WithWait(time.Minute)))
+	})
+}
