@@ -48,7 +48,7 @@ func free(t testing.TB, locks *core.Locks, key string) {
 	t.Helper()
 	eventually(t, key+" is free", func() bool {
 		info, err := locks.Inspect(context.Background(), key)
-		return err == nil && !info.Held
+		return err == nil && !info.Held && !info.Completed
 	})
 }
 
@@ -328,11 +328,13 @@ func TestLeaseLostInTheHandler(t *testing.T) {
 				}
 				return c.answer(ctx)
 			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-			err := s.call(context.Background(), methodPay, order("42"))
-			if c.code != codes.OK || err != nil {
-				wantStatus(t, err, c.code, c.reason)
+			for range 2 { // nothing cools down
+				err := s.call(context.Background(), methodPay, order("42"))
+				if c.code != codes.OK || err != nil {
+					wantStatus(t, err, c.code, c.reason)
+				}
+				free(t, locks, "order.id:42")
 			}
-			free(t, locks, "order.id:42") // nothing cools down
 		})
 	}
 }

@@ -363,7 +363,7 @@ func (a Answer) lost(after time.Duration) bool {
 // A handler may say itself that a lock has ended, its own or one that it has taken by hand.
 func lostByWord(t *testing.T, a Adapter) {
 	if a.Mute {
-		t.Skip("a handler cannot say so")
+		t.Skip("the handlers of this framework return no error, so none can tell of a lost lock")
 	}
 	for _, err := range []error{core.ErrLost, core.ErrMaxHold, core.ErrClosed} {
 		for _, said := range []error{err, fmt.Errorf("pay: %w", err), errors.Join(errors.New("query"), err)} {

@@ -56,7 +56,7 @@ func FuzzPath(f *testing.F, h HTTP) {
 				t.Skip("no router gives this as the value of one parameter")
 			}
 			if h.ReadsPlusAsSpace && strings.Contains(resource, "+") {
-				t.Skip("may be refused")
+				t.Skip("this router reads + as a space, so the adapter may refuse the path")
 			}
 		}
 		keyOf, random := keyOfPath(t, h), rand.New(rand.NewPCG(seed, 5))

@@ -86,12 +86,7 @@ func (v *victim) robbed() {
 		v.Log("nobody came while the victim held: this machine is too busy to show it")
 		return
 	}
-	var err error
-	v.await("the victim reaches a server", func() bool {
-		err = v.lease.Extend(v.Context(), victimTTL)
-		return errors.Is(err, core.ErrLost) || !errors.Is(err, core.ErrUnavailable)
-	})
-	if !errors.Is(err, core.ErrLost) {
+	if err := v.lease.Extend(v.Context(), victimTTL); !errors.Is(err, core.ErrLost) {
 		v.Errorf("the victim asks for more time, and is told %v, want ErrLost", err)
 	}
 	v.loses()

@@ -313,7 +313,7 @@ func TestBreakerChangesAtOnce(t *testing.T) {
 			l.Breaker(event)
 		}
 	})
-	for range 20 {
+	for range 200 {
 		scrape := l.collect()
 		var transitions int64
 		for _, p := range scrape["latchkit.breaker.transitions"].(metricdata.Sum[int64]).DataPoints {
