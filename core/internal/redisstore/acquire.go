@@ -48,7 +48,7 @@ func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err erro
 		}
 	}
 	r.batch = single
-	reply, err := s.scripts.acquire.run(&s.route, r, h.Kind.String(), h.Limit, h.Turn, h.Fair, h.Join)
+	reply, err := s.scripts.acquire.run(&s.route, r, h.Kind.String(), h.Limit, h.Turn, h.Fair, h.Join, s.rank, s.nodes)
 	if err != nil {
 		return grant, err
 	}

@@ -24,6 +24,8 @@ type Store struct {
 	// While the fence counter is ahead of the server's clock, as on the slowest node of a RedLock, plain commands take no lock. ahead is
 	// the deadline, in s, of the latest request that found it so: others of that second ask the script at once.
 	ahead atomic.Int64
+
+	rank, nodes int // see NewNode
 }
 
 // scripts are what a store does in Lua.
@@ -36,14 +38,15 @@ func ownScript(action string) *script { return newScript(action+".lua", "line", 
 // New returns a store that uses rdb, which stays the caller's: it is neither closed nor changed, and its settings for retries and
 // timeouts do not apply to our commands.
 func New(rdb redis.UniversalClient) *Store {
-	s := &Store{name: "redis", scripts: ownScripts}
+	s := &Store{name: "redis", scripts: ownScripts, nodes: 1}
 	s.watch.rdb, s.route.wrong = rdb, s.route.to(rdb)
 	return s
 }
 
-// NewNode is New for one of the servers of a RedLock.
-func NewNode(rdb redis.UniversalClient) *Store {
+// NewNode is New for one of the servers of a RedLock. It gives readers only fences that are its rank modulo the number of nodes.
+func NewNode(rdb redis.UniversalClient, rank, nodes int) *Store {
 	s := New(rdb)
+	s.rank, s.nodes = rank, nodes
 	if s.route.cluster != nil {
 		s.route.wrong = fmt.Errorf("%w: a Cluster is no node of a RedLock, for it moves its keys: allowed is a client of one server",
 			driver.ErrInvalidOption)

@@ -19,23 +19,17 @@ const apart = 250 * time.Millisecond
 // before one of those nodes can grant the next. Mostly that is so by itself: the release and each renewal tell it, and without
 // either a node's clock has gone on by the TTL. Where the clocks are too far apart for that, the nodes are told now.
 //
-// Readers beside each other share no such node. Those of one process see their fences grow all the same; between processes they may
-// be out of order, by as much as the clocks are apart.
+// A reader's fence is always told now, for the next reader does not wait for his release. Two who come at once do not get the same, since
+// no two nodes grant a reader the same: see Redis.
 //
 // A node that loses its memory loses the fences as well. Its quarantine makes up for that, unless another's clock is ahead by more.
 func (r *RedLock) fence(ctx context.Context, h driver.Hold, granted []int64) (fence int64, ahead bool, err error) {
 	fence = slices.Max(granted)
 	least, lag := slices.Min(granted), min(apart, h.TTL/2).Microseconds()
-	r.mu.Lock()
-	if fence <= r.fenced && r.fenced < least+lag {
-		fence = r.fenced + 1
-	}
-	r.fenced = max(r.fenced, fence)
-	r.mu.Unlock()
 	if slowest, _ := r.clocks(); fence > slowest+lag {
 		lag, ahead = 0, true // a node's clock may not catch up with it in time, as after a ForceRelease
 	}
-	if least+lag >= fence { // a release tells them, or their clocks pass it before the hold runs out
+	if least+lag >= fence && h.Kind == driver.Exclusive { // a release tells them, or their clocks pass it before the hold runs out
 		return fence, ahead, nil
 	}
 	h.Fence = fence

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	_ "embed"
 	"fmt"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -15,14 +16,19 @@ import (
 	"github.com/latchkit/latchkit/core/internal/redisstore"
 )
 
-// Redis returns nodes that are Redis servers, or Sentinel sets, of their own.
+// Redis returns nodes that are Redis servers, or Sentinel sets, of their own. They are ranked by name, so that all processes agree on
+// which fences each may give to readers.
 func Redis(clients []redis.UniversalClient) (nodes []Node) {
+	names := make([]string, len(clients))
 	for i, rdb := range clients {
-		n := &server{Store: redisstore.NewNode(rdb), name: fmt.Sprint("node ", i)}
+		names[i] = fmt.Sprint("node ", i)
 		if c, ok := rdb.(*redis.Client); ok && c != nil && strings.Contains(c.Options().Addr, ":") {
-			n.name = c.Options().Addr
+			names[i] = c.Options().Addr
 		}
-		nodes = append(nodes, n)
+	}
+	ranked := slices.Sorted(slices.Values(names))
+	for i, name := range names {
+		nodes = append(nodes, &server{Store: redisstore.NewNode(clients[i], slices.Index(ranked, name), len(names)), name: name})
 	}
 	return nodes
 }

@@ -7,8 +7,10 @@ import (
 	"net"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -430,4 +432,31 @@ func (f *forgetful) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 		}
 		return next(ctx, cmd)
 	}
+}
+
+// All nodes count on from the same fence, as after a clock was ahead. Each process has them in another order.
+func TestReadersHaveAFenceEach(t *testing.T) {
+	servers := redistest.StartN(t, 3)
+	ahead := time.Now().Add(time.Hour).UnixMicro()
+	var processes []*RedLock
+	for i, s := range servers {
+		s.Client().Set(t.Context(), "latchkit~fence", ahead, 0)
+		processes = append(processes, patient(t, slices.Concat(servers[i:], servers[:i])))
+	}
+	var fences sync.Map
+	var readers sync.WaitGroup
+	for i := range 12 {
+		readers.Go(func() {
+			for range 30 {
+				h := hold("k")
+				h.Kind = driver.Shared
+				grant, err := processes[i%3].Acquire(t.Context(), h)
+				if _, twice := fences.Swap(grant.Fence, true); twice || err != nil || grant.Fence <= ahead {
+					t.Errorf("fence %d after %d, given twice: %v, %v", grant.Fence, ahead, twice, err)
+					return
+				}
+			}
+		})
+	}
+	readers.Wait()
 }

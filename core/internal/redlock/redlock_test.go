@@ -662,3 +662,23 @@ func TestTheAnswerIsThatOfTheMajority(t *testing.T) {
 		}
 	})
 }
+
+// A reader stays while the next comes, whose majority lacks the node with the fastest clock.
+func TestFencesGrowFromReaderToReader(t *testing.T) {
+	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		nodes[0].clock = 100 * time.Millisecond
+		other := enrolled(t, r.asNodes())
+		first, second := hold("k"), hold("k")
+		first.Kind, second.Kind = driver.Shared, driver.Shared
+		nodes[3].stop()
+		nodes[4].stop()
+		mustAcquire(t, r, &first)
+		nodes[3].goOn()
+		nodes[4].goOn()
+		nodes[0].stop()
+		defer nodes[0].goOn()
+		if mustAcquire(t, other, &second); second.Fence <= first.Fence {
+			t.Errorf("fence %d after %d", second.Fence, first.Fence)
+		}
+	})
+}

@@ -233,10 +233,7 @@ func (j *judge) got(c *claim, lease *core.Lease) {
 	if lease.Fence() <= floor && !excused && !lease.Degraded() {
 		j.breaks(c.key, "%s has fence %d after %d", c.name, lease.Fence(), floor)
 	}
-	// Readers of a RedLock are in order with writers only.
-	if !c.redlock || c.kind == core.Exclusive {
-		k.fence = max(k.fence, lease.Fence())
-	}
+	k.fence = max(k.fence, lease.Fence())
 	left, whole := lease.Remaining(), c.ttl-c.ttl/100-2*time.Millisecond
 	if left > whole || left < whole-j.trip-5*time.Millisecond && left > 0 && j.well(c.asked) && !c.redlock { // which may ask again
 		j.breaks(c.key, "%s has %v of its TTL of %v", c.name, left, c.ttl)

@@ -1,7 +1,8 @@
 -- Grants a hold of any kind, or tells who is in the way. Who is refused and waits takes a place in line.
 --
 -- KEYS  the lock, its line, the fence counter
--- ARGV  who (its value), its fence or 0, ttl in ms, kind, limit, turn or "", 1 if it is fair, owner of the hold in which to take part or ""
+-- ARGV  who (its value), its fence or 0, ttl in ms, kind, limit, turn or "", 1 if it is fair, owner of the hold in which to take part or "",
+--       the rank of this server among the nodes of a RedLock and their number, or 0 and 1
 -- Returns {"held", fence, 1 if the clock is behind it}; {"refused", value, ms left}; {"gone"} or {"taken"}, for one that would take
 --       part; {"conflict"}; {"counter"} when the fence counter is not to be believed
 local lock, line, counter = KEYS[1], KEYS[2], KEYS[3]
@@ -9,6 +10,7 @@ local lock, line, counter = KEYS[1], KEYS[2], KEYS[3]
 -- include common.lua
 local who, fence, ttl, kind = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 local limit, turn, fair, join = tonumber(ARGV[5]), ARGV[6], ARGV[7] == '1', ARGV[8]
+local rank, nodes = tonumber(ARGV[9]), tonumber(ARGV[10])
 local place = kind .. ' ' .. turn
 local at = look()
 
@@ -103,6 +105,9 @@ if kind == 'limited' and at.count + 1 < limit and redis.pcall('EXISTS', line) ==
 end
 if join == '' then
   fence = math.max(micros, last + 1)
+  if kind == 'shared' then
+    fence = fence + (rank - fence) % nodes
+  end
   remember(fence)
 end
-return { 'held', fence, fence > micros }
+return { 'held', fence, last >= micros }
