@@ -1483,3 +1483,54 @@ func TestALeaseThatIsNotWrittenYetIsNotLostToItsOwnProcess(t *testing.T) {
 		release(t, lease)
 	})
 }
+
+// It takes ten seconds to write what is held. Leases end before, while and after theirs is written.
+func TestAReleaseDoesNotWaitUntilAllIsWritten(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks, elsewhere := engine(t, fallback.Wrap(s), core.WithTTL(time.Hour)), engine(t, s)
+		leases := make([]*core.Lease, 640)
+		for i := range leases {
+			if i == len(leases)/4 {
+				open(t, s, locks, down)
+			}
+			leases[i] = acquire(t, locks, fmt.Sprint(i))
+		}
+		s.set("", slow)
+		wantState(t, locks, "", "half-open")
+		var all sync.WaitGroup
+		for i, lease := range leases {
+			all.Go(func() {
+				time.Sleep(2*slowness + time.Duration(i%97)*53*time.Millisecond)
+				began, keep := time.Now(), time.Duration(i%2)*time.Hour
+				if err := lease.ReleaseAfter(t.Context(), keep); err != nil || time.Since(began) > 2*time.Second {
+					t.Errorf("release of %d: %v after %v", i, err, time.Since(began))
+				}
+				for states(locks)[""] != "closed" && time.Since(began) < time.Minute {
+					time.Sleep(100 * time.Millisecond)
+				}
+				next, err := elsewhere.Acquire(t.Context(), lease.Key())
+				var busy *core.NotAcquiredError
+				if completed := errors.As(err, &busy) && busy.Completed; keep > 0 && !completed || keep == 0 && err != nil {
+					t.Errorf("%d was to be kept for %v, and another process gets %v", i, keep, err)
+				}
+				release(t, next)
+			})
+		}
+		all.Wait()
+	})
+}
+
+func TestAStoreForShortLocksIsNotBackWhileItIsDown(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(brief{s}), core.WithTTL(briefTTL))
+		open(t, s, locks, down)
+		time.Sleep(5 * time.Second)
+		if state := states(locks)[""]; state == "closed" {
+			t.Errorf("the breaker is %s", state)
+		}
+		s.set("", none)
+		wantState(t, locks, "", "closed")
+	})
+}

@@ -232,6 +232,18 @@ func (l lossy) Release(ctx context.Context, h driver.Hold, after driver.After) (
 	return l.store.Release(ctx, h, after)
 }
 
+// brief is a store that refuses long locks without a look at its server, as a RedLock does with WithMaxTTL.
+type brief struct{ *store }
+
+const briefTTL = 900 * time.Millisecond
+
+func (b brief) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	if h.TTL > briefTTL {
+		return driver.Grant{}, driver.ErrInvalidOption
+	}
+	return b.store.Acquire(ctx, h)
+}
+
 // guarded is a store from which nobody may force a key.
 type guarded struct{ *store }
 
