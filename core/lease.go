@@ -56,8 +56,8 @@ func (l *Lease) Backend() string {
 
 // Fence returns the fencing token: greater than that of every earlier lease on the key. A store that refuses a
 // write with a smaller fence than the greatest it has seen is safe from holders that were paused past their lease.
-// 0: this backend, or a fallback in its stead, cannot fence. docs/safety.md has two exceptions to the order: readers of a
-// RedLock among each other, and a lease that is handed on just as Redis loses its key.
+// 0: this backend, or a fallback in its stead, cannot fence. docs/safety.md has the exceptions to the order, such as a
+// lease that is handed on just as Redis loses its key.
 //
 // Source: https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html
 func (l *Lease) Fence() int64 {
