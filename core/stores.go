@@ -42,7 +42,7 @@ func Timestamp(rdb redis.UniversalClient) Backend { return redisstore.NewTimesta
 
 // RedLock returns a Backend on 3 to 15 independent Redis servers: a lock is held while a majority of them say so, and
 // stands as long as a majority lives. Each client must lead to a server of its own (or a Sentinel set of its own), all
-// processes must be given the same servers, and a server must be Redis 6 or newer, or Valkey. The clients stay the
+// processes must be given the same addresses, and a server must be Redis 6 or newer, or Valkey. The clients stay the
 // caller's: they are neither closed nor changed.
 //
 // New fails when two clients lead to one server, and succeeds while nodes hang; they are enrolled when they answer.

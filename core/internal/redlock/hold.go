@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -40,7 +41,9 @@ func (r *RedLock) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 // votes are the nodes' answers to one who wants the key, and what they come to.
 type votes struct {
 	*question
+	began    time.Time
 	fences   []int64
+	slowest  int64 // what the clocks of all that have granted it said at least when it began, in µs
 	refusals []*driver.NotAcquiredError
 	waits    []time.Duration // until those who have refused it, or are in quarantine, may grant it
 	forgot   bool            // a node has lost its memory, and was not enrolled yet
@@ -53,6 +56,7 @@ type votes struct {
 
 // vote asks all nodes for the hold.
 func (r *RedLock) vote(ctx context.Context, h driver.Hold) (v votes) {
+	v.began, v.slowest = time.Now(), math.MaxInt64
 	v.question = r.ask(h.Owner, r.patience(h), func(m *member) answer { return r.take(ctx, m, h) })
 	for !v.decided() {
 		a := v.next()
@@ -65,7 +69,7 @@ func (r *RedLock) vote(ctx context.Context, h driver.Hold) (v votes) {
 		v.count(a)
 	}
 	if len(v.fences) >= r.quorum {
-		v.fence, v.ahead, v.err = r.fence(ctx, h, v.fences)
+		v.fence, v.ahead, v.err = r.fence(ctx, h, &v)
 	} else {
 		v.err = v.verdict(h)
 	}
@@ -111,6 +115,10 @@ func (v *votes) count(a *answer) {
 	switch {
 	case a.err == nil:
 		v.fences = append(v.fences, a.grant.Fence)
+		v.slowest = min(v.slowest, a.grant.Fence-mostNodes-time.Since(v.began).Microseconds()) // a reader's was rounded up
+		if a.grant.Ahead {
+			v.slowest = 0
+		}
 	case errors.As(a.err, &busy):
 		v.refusals = append(v.refusals, busy)
 		v.waits = append(v.waits, busy.RetryAfter)

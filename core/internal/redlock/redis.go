@@ -28,7 +28,9 @@ func Redis(clients []redis.UniversalClient) (nodes []Node) {
 	}
 	ranked := slices.Sorted(slices.Values(names))
 	for i, name := range names {
-		nodes = append(nodes, &server{Store: redisstore.NewNode(clients[i], slices.Index(ranked, name), len(names)), name: name})
+		rank := slices.Index(ranked, name)
+		ranked[rank] = "" // clients with a Dialer of their own may have one name
+		nodes = append(nodes, &server{Store: redisstore.NewNode(clients[i], rank, len(names)), name: name})
 	}
 	return nodes
 }

@@ -434,15 +434,25 @@ func (f *forgetful) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// All nodes count on from the same fence, as after a clock was ahead. Each process has them in another order.
+// All nodes count on from the same fence, as after a clock was ahead.
 func TestReadersHaveAFenceEach(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	ahead := time.Now().Add(time.Hour).UnixMicro()
-	var processes []*RedLock
+	var rotated []*RedLock
+	var nameless []redis.UniversalClient
 	for i, s := range servers {
 		s.Client().Set(t.Context(), "latchkit~fence", ahead, 0)
-		processes = append(processes, patient(t, slices.Concat(servers[i:], servers[:i])))
+		rotated = append(rotated, patient(t, slices.Concat(servers[i:], servers[:i])))
+		rdb := redis.NewClient(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", s.Addr()) }})
+		t.Cleanup(func() { rdb.Close() })
+		nameless = append(nameless, rdb)
 	}
+	t.Run("nodes in any order", func(t *testing.T) { readAtOnce(t, ahead, rotated...) })
+	t.Run("nodes of one name", func(t *testing.T) { readAtOnce(t, ahead, enrolled(t, Redis(nameless), WithNodeTimeout(time.Second))) })
+}
+
+// readAtOnce has readers come, each of whom is to get a fence of his own above ahead.
+func readAtOnce(t *testing.T, ahead int64, processes ...*RedLock) {
 	var fences sync.Map
 	var readers sync.WaitGroup
 	for i := range 12 {
@@ -450,7 +460,7 @@ func TestReadersHaveAFenceEach(t *testing.T) {
 			for range 30 {
 				h := hold("k")
 				h.Kind = driver.Shared
-				grant, err := processes[i%3].Acquire(t.Context(), h)
+				grant, err := processes[i%len(processes)].Acquire(t.Context(), h)
 				if _, twice := fences.Swap(grant.Fence, true); twice || err != nil || grant.Fence <= ahead {
 					t.Errorf("fence %d after %d, given twice: %v, %v", grant.Fence, ahead, twice, err)
 					return

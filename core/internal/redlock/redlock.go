@@ -59,6 +59,7 @@ type RedLock struct {
 	gap     atomic.Int64 // when a node has last left something unanswered, in ns since 1970
 
 	mu      sync.Mutex
+	fenced  int64 // the greatest fence that was handed out
 	looked  *look // the latest
 	tells   []func(event any)
 	watches map[driver.Key][]*watch

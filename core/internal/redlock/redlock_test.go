@@ -663,22 +663,72 @@ func TestTheAnswerIsThatOfTheMajority(t *testing.T) {
 	})
 }
 
-// A reader stays while the next comes, whose majority lacks the node with the fastest clock.
+// A reader stays while the next comes, whose majority lacks the node with the fastest clock. That is ahead by less than the first one's
+// trip takes, or by more.
 func TestFencesGrowFromReaderToReader(t *testing.T) {
+	for _, fast := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Hour} {
+		bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+			nodes[0].clock = fast
+			other := enrolled(t, r.asNodes())
+			first, second := hold("k"), hold("k")
+			first.Kind, second.Kind = driver.Shared, driver.Shared
+			nodes[0].stop()
+			time.AfterFunc(20*time.Millisecond, nodes[0].goOn)
+			acquireWithout(t, r, &first, nodes[3:]...)
+			if acquireWithout(t, other, &second, nodes[0]); second.Fence <= first.Fence {
+				t.Errorf("%v: fence %d after %d", fast, second.Fence, first.Fence)
+			}
+		})
+	}
+}
+
+// Nobody has told the nodes the fence of a hold that was deleted. The engine takes the hold with the greater one for the later.
+func TestFencesOfAProcessGrowWhenTheKeyIsDeleted(t *testing.T) {
 	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		nodes[0].clock = 100 * time.Millisecond
-		other := enrolled(t, r.asNodes())
 		first, second := hold("k"), hold("k")
-		first.Kind, second.Kind = driver.Shared, driver.Shared
-		nodes[3].stop()
-		nodes[4].stop()
-		mustAcquire(t, r, &first)
-		nodes[3].goOn()
-		nodes[4].goOn()
-		nodes[0].stop()
-		defer nodes[0].goOn()
-		if mustAcquire(t, other, &second); second.Fence <= first.Fence {
+		acquireWithout(t, r, &first, nodes[3:]...)
+		for _, n := range nodes {
+			_ = n.memory().ForceRelease(t.Context(), first.Key)
+		}
+		if acquireWithout(t, r, &second, nodes[0]); second.Fence <= first.Fence {
 			t.Errorf("fence %d after %d", second.Fence, first.Fence)
 		}
+	})
+}
+
+// acquireWithout takes h while some nodes stand still.
+func acquireWithout(t *testing.T, r *RedLock, h *driver.Hold, stopped ...*node) {
+	t.Helper()
+	for _, n := range stopped {
+		n.stop()
+	}
+	grant, err := r.Acquire(t.Context(), *h)
+	if h.Fence = grant.Fence; err != nil {
+		t.Error(err)
+	}
+	for _, n := range stopped {
+		n.goOn()
+	}
+	time.Sleep(2 * distance)
+}
+
+// once is a node that grants holds, and answers nothing more about them.
+type once struct{ Node }
+
+func (once) Extend(context.Context, driver.Hold) (driver.Grant, error) {
+	return driver.Grant{}, driver.ErrUnavailable
+}
+
+func TestAReaderTakesOneTripWhereClocksAgree(t *testing.T) {
+	bubble(t, func(t *testing.T, _ *RedLock, nodes []*node) {
+		r := enrolled(t, []Node{once{nodes[0]}, once{nodes[1]}, once{nodes[2]}})
+		nodes[0].stop()
+		nodes[1].stop()
+		time.AfterFunc(20*time.Millisecond, nodes[0].goOn)
+		defer nodes[1].goOn()
+		h := hold("k")
+		h.Kind = driver.Shared
+		mustAcquire(t, r, &h)
 	})
 }
