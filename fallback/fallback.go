@@ -44,6 +44,7 @@ func Wrap(b core.Backend, opts ...Option) core.Backend {
 	s.require(b != nil, "Wrap", nil, "a Backend")
 	f := &backend{store: b, local: core.Local(), settings: s, nodes: map[string]*node{}, holds: map[string][]*hold{},
 		passed: map[string]time.Time{}}
+	f.written.L = &f.mu
 	if i, ok := b.(driver.Inspector); ok {
 		return inspectable{f, i}
 	}
@@ -59,15 +60,16 @@ type backend struct {
 	users    queue // and of what the user's functions are
 
 	// mu guards what follows, and all nodes and holds. The local Backend is called under it, so that both always agree.
-	mu     sync.Mutex
-	closed bool // since it was last used
-	open   int  // engines that are not closed, as far as they have called Report
-	nodes  map[string]*node
-	holds  map[string][]*hold   // by the whole name of the key
-	sweeps bool                 // sweep will come
-	passed map[string]time.Time // with the policy Allow: the owners who hold beside all others, and since when
-	tells  []func(event any)
-	missed int // Degradations that nobody was told of
+	mu      sync.Mutex
+	written sync.Cond // a node has been told what has happened here
+	closed  bool      // since it was last used
+	open    int       // engines that are not closed, as far as they have called Report
+	nodes   map[string]*node
+	holds   map[string][]*hold   // by the whole name of the key
+	sweeps  bool                 // sweep will come
+	passed  map[string]time.Time // with the policy Allow: the owners who hold beside all others, and since when
+	tells   []func(event any)
+	missed  int // Degradations that nobody was told of
 }
 
 // Acquire implements driver.Backend.
@@ -90,7 +92,7 @@ const askPause = 50 * time.Millisecond // before a store that could not serve is
 func (b *backend) ask(ctx context.Context, h driver.Hold, there, here answer) (driver.Grant, error) {
 	var lost error // of an earlier question that the store may have carried out, or may yet
 	for began := time.Now(); ; {
-		n := b.enter(h, false)
+		n := b.enter(h.Key)
 		if _, open := b.passed[h.Owner]; open || n.away() {
 			defer b.mu.Unlock()
 			grant, err := here(ctx, n, h)
@@ -191,11 +193,15 @@ func (b *backend) acquireHere(ctx context.Context, n *node, h driver.Hold) (driv
 // extendThere has the store give h more time. What the store may rightly not know of is taken anew.
 func (b *backend) extendThere(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
 	sent := time.Now()
+	b.mu.Lock()
+	own := b.find(h)
+	doubt := own != nil && own.state != stored // it may be written there before the answer comes
+	b.mu.Unlock()
 	grant, err := b.store.Extend(ctx, h)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	anew := false
-	if own := b.find(h); errors.Is(err, driver.ErrLost) && own != nil && (own.state == here || own.state == unsure) {
+	if own = b.find(h); errors.Is(err, driver.ErrLost) && own != nil && own.state != owed && (doubt || own.state != stored) {
 		own.state, own.degraded, anew = unsure, true, true // others may have had the key meanwhile
 		b.mu.Unlock()
 		h.Fair, h.Turn, h.Fence = false, "", max(h.Fence, 1) // it stands here, so those who only wait there do not keep it out
@@ -245,7 +251,7 @@ func (b *backend) extendHere(ctx context.Context, n *node, h driver.Hold) (drive
 // Release implements driver.Backend. Of work that was completed the engine tells the store when it is back: it repeats the call until
 // then.
 func (b *backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	n := b.enter(h, true)
+	n := b.enter(h.Key)
 	own, away := b.find(h), n.away()
 	repeated := after.Late // the engine tells once more of completed work
 	if repeated && own != nil && own.told && !away {
@@ -268,10 +274,6 @@ func (b *backend) Release(ctx context.Context, h driver.Hold, after driver.After
 	} else {
 		b.remove(own)
 	}
-	written := n.written
-	if written != nil {
-		n.unwritten = append(n.unwritten, h.Key.String()) // it may have had its turn
-	}
 	b.mu.Unlock()
 	switch {
 	case alone && !keeps:
@@ -279,27 +281,21 @@ func (b *backend) Release(ctx context.Context, h driver.Hold, after driver.After
 	case !away:
 		after.Late = keeps && doubt || repeated
 		others, err = b.releaseThere(ctx, n, h, after, false)
-	case written != nil:
-		waitFor(written, driver.TripLimit/2)
 	case !repeated && !alone: // a store that is full or read-only may still free, and this process may be about to end
 		told := make(chan struct{})
 		go func() {
 			defer close(told)
 			_, _ = b.releaseThere(context.WithoutCancel(ctx), n, h, after, false)
 		}()
-		waitFor(told, askPause)
+		select {
+		case <-told:
+		case <-time.After(askPause):
+		}
 	}
 	if keeps && (away || alone && !repeated && err != nil) { // what has the key there may be an attempt that is being undone
 		err = driver.ErrLater
 	}
 	return others, err
-}
-
-func waitFor(done <-chan struct{}, most time.Duration) {
-	select {
-	case <-done:
-	case <-time.After(most):
-	}
 }
 
 // large is a result that a server which is well may take too slowly, or never.
@@ -317,7 +313,7 @@ func (b *backend) releaseThere(ctx context.Context, n *node, h driver.Hold, afte
 		}
 	} else if own := b.find(h); err == nil && back && after.Keep > 0 && own != nil {
 		own.told = true
-	} else if !n.away() || n.written != nil { // else it is told again when it is back: until then those who ask are answered here
+	} else if !n.away() || n.writing { // else it is told again when it is back: until then those who ask are answered here
 		b.remove(own)
 	}
 	return others, err

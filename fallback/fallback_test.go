@@ -1484,40 +1484,58 @@ func TestALeaseThatIsNotWrittenYetIsNotLostToItsOwnProcess(t *testing.T) {
 	})
 }
 
-// It takes ten seconds to write what is held. Leases end before, while and after theirs is written.
-func TestAReleaseDoesNotWaitUntilAllIsWritten(t *testing.T) {
+// It takes seconds to write what is held. Another process has taken every other key.
+func TestAReleaseOnTheWayBackTellsTheTruth(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s), core.WithTTL(time.Hour)), engine(t, s)
-		leases := make([]*core.Lease, 640)
+		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s.memory)
+		leases := make([]*core.Lease, 320)
 		for i := range leases {
-			if i == len(leases)/4 {
-				open(t, s, locks, down)
-			}
 			leases[i] = acquire(t, locks, fmt.Sprint(i))
+		}
+		open(t, s, locks, down)
+		for i := 0; i < len(leases); i += 2 {
+			_ = elsewhere.ForceRelease(t.Context(), leases[i].Key())
+			acquire(t, elsewhere, leases[i].Key())
 		}
 		s.set("", slow)
 		wantState(t, locks, "", "half-open")
+		time.Sleep(3 * slowness) // the probe takes two trips
 		var all sync.WaitGroup
 		for i, lease := range leases {
 			all.Go(func() {
-				time.Sleep(2*slowness + time.Duration(i%97)*53*time.Millisecond)
-				began, keep := time.Now(), time.Duration(i%2)*time.Hour
-				if err := lease.ReleaseAfter(t.Context(), keep); err != nil || time.Since(began) > 2*time.Second {
-					t.Errorf("release of %d: %v after %v", i, err, time.Since(began))
+				err, taken := lease.Release(t.Context()), i%2 == 0
+				if info, _ := elsewhere.Inspect(t.Context(), lease.Key()); errors.Is(err, core.ErrLost) != taken || info.Held != taken {
+					t.Errorf("taken elsewhere: %v; Release says %v; the key is held: %v", taken, err, info.Held)
 				}
-				for states(locks)[""] != "closed" && time.Since(began) < time.Minute {
-					time.Sleep(100 * time.Millisecond)
-				}
-				next, err := elsewhere.Acquire(t.Context(), lease.Key())
-				var busy *core.NotAcquiredError
-				if completed := errors.As(err, &busy) && busy.Completed; keep > 0 && !completed || keep == 0 && err != nil {
-					t.Errorf("%d was to be kept for %v, and another process gets %v", i, keep, err)
-				}
-				release(t, next)
 			})
 		}
 		all.Wait()
+	})
+}
+
+// Its new master does not know it, and says so to two renewals. One of them has taken it anew before the other hears that.
+func TestALeaseIsNotLostByAnAnswerFromBeforeItWasWritten(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster()
+		locks := engine(t, fallback.Wrap(c))
+		c.set("a", down)
+		lease := acquire(t, locks, "a1")
+		c.mu.Lock()
+		c.sharded = func(string) string { return "b" }
+		c.mu.Unlock()
+		var both sync.WaitGroup
+		for _, f := range []fault{slow, none} {
+			c.set("b", f)
+			both.Go(func() {
+				if err := lease.Extend(t.Context(), time.Minute); err != nil {
+					t.Error(err)
+				}
+			})
+			synctest.Wait()
+		}
+		both.Wait()
+		release(t, lease)
 	})
 }
 

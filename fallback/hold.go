@@ -53,13 +53,6 @@ func (b *backend) find(h driver.Hold) *hold {
 	return nil
 }
 
-// held tells whether h was granted, and has not ended.
-func (b *backend) held(h driver.Hold) bool {
-	_, open := b.passed[h.Owner]
-	own := b.find(h)
-	return open || own != nil && !own.over()
-}
-
 // note returns what is known of h, which begins here if nothing was.
 func (b *backend) note(n *node, h driver.Hold) *hold {
 	own := b.find(h)

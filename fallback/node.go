@@ -31,36 +31,34 @@ type node struct {
 	failure error     // and of what
 	owner   string    // by whose call
 	retries bool      // it is asked again and again whether it is back
+	writing bool      // what is held here is written there, and everybody else waits
 	taken   int       // how much of it others had taken
 	granted int       // locks that were granted here since the log was last told of that
 	logged  time.Time // when it was
 	prefix  string    // of the keys that are asked for
-
-	written   chan struct{} // not nil while what is held here is written there, and closed then
-	unwritten []string      // the keys that are still to be
 }
 
 func (n *node) away() bool { return gobreaker.State(n.state.Load()) != gobreaker.StateClosed }
 
-// enter locks b.mu and returns the node of h. While what is held here is being written to that node, it waits; and when nobody asks
-// whether the node is back, it waits until that is known. Who releases what is held does not: that may take longer than a Release may.
-func (b *backend) enter(h driver.Hold, releases bool) *node {
+// enter locks b.mu and returns the node of key. While what is held here is being written to that node, it waits; and when nobody asks
+// whether the node is back, it waits until that is known. A Release waits too, however long: one that went ahead would not learn that
+// another process has its key, and would leave the key locked if this process ends.
+func (b *backend) enter(key driver.Key) *node {
 	for {
-		name := b.Node(h.Key)
+		name := b.Node(key)
 		b.mu.Lock()
 		b.closed = false
 		n := b.node(name)
 		if n.away() && !n.retries {
-			n.written = make(chan struct{})
+			n.writing = true
 			n.retryIn(0)
 		}
-		written := n.written
-		if written == nil || releases && b.held(h) {
-			n.prefix = h.Key.Prefix
+		if !n.writing {
+			n.prefix = key.Prefix
 			return n
 		}
+		b.written.Wait()
 		b.mu.Unlock()
-		<-written
 	}
 }
 
@@ -127,18 +125,15 @@ func (n *node) retry() {
 		}
 		prefix := n.prefix
 		b.mu.Unlock()
-		err = n.probe(prefix)
-		b.mu.Lock()
-		if err == nil {
+		if err = n.probe(prefix); err == nil {
 			err = n.writeBack()
 		}
+		b.mu.Lock()
 		n.failure = err
 		done(err)
 	}
-	if n.written != nil {
-		close(n.written)
-		n.written, n.unwritten = nil, nil
-	}
+	n.writing = false
+	b.written.Broadcast()
 	if n.retries = n.away() && (!b.closed || b.open > 0 || b.inUse()); n.retries {
 		n.eachMinute()
 		n.retryIn(b.settings.breaker.Timeout)
@@ -170,24 +165,20 @@ func (n *node) probe(prefix string) error {
 	return nil // it has no keys any more: they are on other nodes
 }
 
-// writeBack tells a node that is back what has happened here. b.mu is locked, but for the trips.
+// writeBack tells a node that is back what has happened here. Until it has been told, everybody else waits.
 func (n *node) writeBack() error {
 	b := n.backend
-	if n.written == nil {
-		n.written = make(chan struct{})
-	}
-	n.taken, n.unwritten = 0, slices.Collect(maps.Keys(b.holds))
-	for len(n.unwritten) > 0 {
-		some := n.unwritten[:min(64, len(n.unwritten))]
-		n.unwritten = n.unwritten[len(some):]
-		b.mu.Unlock()
+	b.mu.Lock()
+	n.taken, n.writing = 0, true
+	keys := slices.Collect(maps.Keys(b.holds))
+	b.mu.Unlock()
+	for some := range slices.Chunk(keys, 64) {
 		failures := make([]error, len(some))
 		var running sync.WaitGroup
 		for i, key := range some {
 			running.Go(func() { failures[i] = n.write(key) })
 		}
 		running.Wait()
-		b.mu.Lock()
 		if err := cmp.Or(failures...); err != nil {
 			return err
 		}
