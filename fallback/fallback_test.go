@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -1551,4 +1552,63 @@ func TestAStoreForShortLocksIsNotBackWhileItIsDown(t *testing.T) {
 		s.set("", none)
 		wantState(t, locks, "", "closed")
 	})
+}
+
+// Everybody waits while what is held is written. That is soon over for many leases and a store that is far away, and comes to an end
+// with a store that takes little at a time.
+func TestTheWayBackOfManyLeases(t *testing.T) {
+	for name, c := range map[string]struct{ trip, each, most time.Duration }{
+		"far away":   {trip: 25 * time.Millisecond, most: time.Second},
+		"overloaded": {each: 200 * time.Microsecond, most: 5 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				s := newStore()
+				there := &lagging{Backend: s, trip: c.trip, each: c.each}
+				locks, elsewhere := engine(t, fallback.Wrap(there), core.WithTTL(time.Hour)), engine(t, s)
+				open(t, s, locks, down)
+				leases := make([]*core.Lease, 5000)
+				for i := range leases {
+					leases[i] = acquire(t, locks, fmt.Sprint(i))
+				}
+				s.set("", none)
+				for trips := s.count(); s.count() < trips+64; {
+					time.Sleep(time.Millisecond)
+				}
+				began := time.Now()
+				release(t, leases[0])
+				if took, state := time.Since(began), states(locks)[""]; took > c.most || state == "open" {
+					t.Errorf("Release took %v, and the breaker is %s", took, state)
+				}
+				for _, lease := range leases[1:] {
+					if _, err := elsewhere.Acquire(t.Context(), lease.Key()); !errors.Is(err, core.ErrNotAcquired) {
+						t.Fatalf("another process asks for %s: %v", lease.Key(), err)
+					}
+				}
+				for _, lease := range leases[1:] {
+					release(t, lease)
+				}
+			})
+		})
+	}
+}
+
+// lagging is a store whose grants take a trip, and some time for each that is under way. Like a RedLock it gives up after 250 ms.
+type lagging struct {
+	core.Backend
+	trip, each time.Duration
+	underWay   atomic.Int64
+}
+
+func (d *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, err := d.Backend.Acquire(ctx, h)
+	if err != nil {
+		return grant, err
+	}
+	takes := 2*d.trip + d.each*time.Duration(d.underWay.Add(1)) // the renewal before it as well
+	defer d.underWay.Add(-1)
+	if time.Sleep(takes); takes > 250*time.Millisecond {
+		return driver.Grant{}, driver.ErrUnavailable
+	}
+	return grant, nil
 }

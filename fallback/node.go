@@ -165,14 +165,16 @@ func (n *node) probe(prefix string) error {
 	return nil // it has no keys any more: they are on other nodes
 }
 
-// writeBack tells a node that is back what has happened here. Until it has been told, everybody else waits.
+// writeBack tells a node that is back what has happened here. Until it has been told, everybody else waits. It is given twice as many
+// keys at a time while it answers within 100 ms: too few take seconds where it is far away, and too many could overrun it each time.
 func (n *node) writeBack() error {
 	b := n.backend
 	b.mu.Lock()
 	n.taken, n.writing = 0, true
 	keys := slices.Collect(maps.Keys(b.holds))
 	b.mu.Unlock()
-	for some := range slices.Chunk(keys, 64) {
+	for most := 64; len(keys) > 0; {
+		some, began := keys[:min(most, len(keys))], time.Now()
 		failures := make([]error, len(some))
 		var running sync.WaitGroup
 		for i, key := range some {
@@ -181,6 +183,9 @@ func (n *node) writeBack() error {
 		running.Wait()
 		if err := cmp.Or(failures...); err != nil {
 			return err
+		}
+		if keys = keys[len(some):]; time.Since(began) < 100*time.Millisecond {
+			most = 2 * len(some)
 		}
 	}
 	return nil
