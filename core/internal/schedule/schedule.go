@@ -76,24 +76,26 @@ func (s *Schedule[T]) arm() {
 	s.timer.Reset(s.next - s.now().Sub(s.began))
 }
 
-// items is a heap: the earliest first. The times stand in it, for to look for them in 10,000 items takes longer than all else.
+// items is a heap: the earliest first. All that sorting needs stands in it, for to look into 10,000 items takes longer than all else.
 type items[T Item] []dated[T]
 
 type dated[T Item] struct {
-	at time.Duration // since the schedule began
-	it T
+	at    time.Duration // since the schedule began
+	place *Place
+	it    T
 }
 
 func (s items[T]) Len() int           { return len(s) }
 func (s items[T]) Less(i, j int) bool { return s[i].at < s[j].at }
 func (s items[T]) Swap(i, j int) {
 	s[i], s[j] = s[j], s[i]
-	*s[i].it.its(), *s[j].it.its() = Place(i+1), Place(j+1)
+	*s[i].place, *s[j].place = Place(i+1), Place(j+1)
 }
 
 func (s *items[T]) Push(it any) {
-	*s = append(*s, dated[T]{it: it.(T)})
-	*it.(T).its() = Place(len(*s))
+	place := it.(T).its()
+	*s = append(*s, dated[T]{place: place, it: it.(T)})
+	*place = Place(len(*s))
 }
 
 func (s *items[T]) Pop() any {
