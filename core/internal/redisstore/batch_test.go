@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -383,3 +384,38 @@ type noScript struct{}
 
 func (noScript) Error() string { return "NOSCRIPT" }
 func (noScript) RedisError()   {}
+
+// A burst takes few connections, and waits for none where the pool is small: each such wait would cost it a round trip.
+func TestABurstTakesFewConnections(t *testing.T) {
+	for pool, most := range map[int]int32{1: 1, 4: 1, 20: 4, 1000: 4} {
+		rdb := redis.NewClient(&redis.Options{ContextTimeoutEnabled: true, MaxRetries: -1, PoolSize: pool})
+		defer rdb.Close()
+		synctest.Test(t, func(t *testing.T) {
+			server := &counting{sluggish: sluggish{time.Now()}}
+			rdb.AddHook(server)
+			store := redisstore.New(rdb)
+			var all sync.WaitGroup
+			for i := range 399 {
+				all.Go(func() { store.Extend(t.Context(), hold(fmt.Sprint(i))) })
+			}
+			synctest.Wait()
+			if trips := server.trips.Load(); trips > most {
+				t.Errorf("a pool of %d: %d trips at once, want %d at most", pool, trips, most)
+			}
+			all.Wait()
+		})
+	}
+}
+
+// counting is a sluggish server that counts trips of one command.
+type counting struct {
+	sluggish
+	trips atomic.Int32
+}
+
+func (c *counting) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		c.trips.Add(1)
+		return c.sluggish.ProcessHook(next)(ctx, cmd)
+	}
+}

@@ -25,6 +25,8 @@ type node struct {
 	alone bool
 	waits chan struct{} // a place for each who waits for replicas, on a connection of his own: half of the pool is left to the others
 
+	fewTrips int // so many leave room in the pool
+
 	mu       sync.Mutex
 	away     *trip // the latest that is under way: others wait for it
 	gathered *trip // those who do; nil: nobody
@@ -37,8 +39,8 @@ type node struct {
 
 const (
 	patience = time.Millisecond
-	// manyRequests, for each trip that is under way, go without waiting. So the server works on one trip while the next is written, which
-	// saves 128 goroutines a sixth of their time; and a burst of thousands takes few connections all the same.
+	// manyRequests go without waiting while few trips are under way. So the server works on one trip while the next is written, which
+	// saves 128 goroutines a fifth of their time.
 	manyRequests = 48
 	// mostRequests go in any case: the last of them still has its reply in time when the server is slow.
 	mostRequests = 400
@@ -62,7 +64,7 @@ func newNode(rdb redis.UniversalClient) *node {
 		client.Options().ContextTimeoutEnabled = true
 		client.Options().MaxRetries = 0 // else a release whose reply was lost looks like a loss
 	}
-	n := &node{client: client, hooks: client == rdb, waits: make(chan struct{}, max(o.PoolSize/2, 1))}
+	n := &node{client: client, hooks: client == rdb, waits: make(chan struct{}, max(o.PoolSize/2, 1)), fewTrips: min(o.PoolSize/4, 4)}
 	n.enough = time.AfterFunc(patience, func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
@@ -175,7 +177,8 @@ func (n *node) join(r *request) (t *trip, first bool) {
 		return n.gathered, true
 	}
 	t = n.gathered
-	if t.requests = append(t.requests, r); len(t.requests) >= min(mostRequests, manyRequests*n.trips) {
+	t.requests = append(t.requests, r)
+	if len(t.requests) >= mostRequests || len(t.requests) >= manyRequests && n.trips < n.fewTrips {
 		n.next()
 	}
 	return t, false
