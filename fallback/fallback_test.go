@@ -1558,16 +1558,16 @@ func TestAStoreForShortLocksIsNotBackWhileItIsDown(t *testing.T) {
 // with a store that takes little at a time.
 func TestTheWayBackOfManyLeases(t *testing.T) {
 	for name, c := range map[string]struct{ trip, each, most time.Duration }{
-		"far away":   {trip: 25 * time.Millisecond, most: time.Second},
-		"overloaded": {each: 200 * time.Microsecond, most: 5 * time.Second},
+		"far away":   {trip: 40 * time.Millisecond, most: 500 * time.Millisecond},
+		"overloaded": {each: 500 * time.Microsecond, most: 7 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
 				s := newStore()
-				there := &lagging{Backend: s, trip: c.trip, each: c.each}
+				there := &lagging{Backend: s, trip: c.trip, each: c.each, patience: 90 * time.Millisecond}
 				locks, elsewhere := engine(t, fallback.Wrap(there), core.WithTTL(time.Hour)), engine(t, s)
 				open(t, s, locks, down)
-				leases := make([]*core.Lease, 5000)
+				leases := make([]*core.Lease, 3000)
 				for i := range leases {
 					leases[i] = acquire(t, locks, fmt.Sprint(i))
 				}
@@ -1576,16 +1576,14 @@ func TestTheWayBackOfManyLeases(t *testing.T) {
 					time.Sleep(time.Millisecond)
 				}
 				began := time.Now()
-				release(t, leases[0])
-				if took, state := time.Since(began), states(locks)[""]; took > c.most || state == "open" {
-					t.Errorf("Release took %v, and the breaker is %s", took, state)
+				wantState(t, locks, "", "closed")
+				if took := time.Since(began); took > c.most {
+					t.Errorf("it took %v, want %v at most", took, c.most)
 				}
-				for _, lease := range leases[1:] {
+				for _, lease := range leases {
 					if _, err := elsewhere.Acquire(t.Context(), lease.Key()); !errors.Is(err, core.ErrNotAcquired) {
 						t.Fatalf("another process asks for %s: %v", lease.Key(), err)
 					}
-				}
-				for _, lease := range leases[1:] {
 					release(t, lease)
 				}
 			})
@@ -1593,21 +1591,32 @@ func TestTheWayBackOfManyLeases(t *testing.T) {
 	}
 }
 
-// lagging is a store whose grants take a trip, and some time for each that is under way. Like a RedLock it gives up after 250 ms.
-type lagging struct {
-	core.Backend
-	trip, each time.Duration
-	underWay   atomic.Int64
+// The nodes of a RedLock are waited for a quarter of the TTL. A probe that is much shorter than its locks fails where those work.
+func TestAFarStoreForShortLocksIsBack(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(&lagging{Backend: brief{s}, trip: briefTTL / 10, patience: time.Second}), core.WithTTL(briefTTL))
+		open(t, s, locks, none)
+		wantState(t, locks, "", "closed")
+	})
 }
 
-func (d *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	grant, err := d.Backend.Acquire(ctx, h)
+// lagging is a store whose grants take two trips, and some time for each that is under way. Like a RedLock it gives up after a quarter
+// of the TTL, or its patience.
+type lagging struct {
+	core.Backend
+	trip, each, patience time.Duration
+	underWay             atomic.Int64
+}
+
+func (l *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, err := l.Backend.Acquire(ctx, h)
 	if err != nil {
 		return grant, err
 	}
-	takes := 2*d.trip + d.each*time.Duration(d.underWay.Add(1)) // the renewal before it as well
-	defer d.underWay.Add(-1)
-	if time.Sleep(takes); takes > 250*time.Millisecond {
+	takes := 2*l.trip + l.each*time.Duration(l.underWay.Add(1))
+	defer l.underWay.Add(-1)
+	if time.Sleep(takes); takes > min(h.TTL/4, l.patience) {
 		return driver.Grant{}, driver.ErrUnavailable
 	}
 	return grant, nil

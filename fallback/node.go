@@ -25,6 +25,8 @@ type node struct {
 	breaker *gobreaker.TwoStepCircuitBreaker[struct{}] // called with backend.mu locked
 	state   atomic.Int64                               // its gobreaker.State
 
+	wary bool // the latest writeBack has failed, perhaps for too much at once; for the one retry that runs at a time
+
 	// Guarded by backend.mu.
 	since   time.Time // when it went away, or was back
 	sampled time.Time // when the breaker was last told
@@ -32,7 +34,7 @@ type node struct {
 	owner   string    // by whose call
 	retries bool      // it is asked again and again whether it is back
 	writing bool      // what is held here is written there, and everybody else waits
-	taken   int       // how much of it others had taken
+	taken   int       // how many leases others had taken
 	granted int       // locks that were granted here since the log was last told of that
 	logged  time.Time // when it was
 	prefix  string    // of the keys that are asked for
@@ -127,6 +129,7 @@ func (n *node) retry() {
 		b.mu.Unlock()
 		if err = n.probe(prefix); err == nil {
 			err = n.writeBack()
+			n.wary = err != nil
 		}
 		b.mu.Lock()
 		n.failure = err
@@ -152,7 +155,7 @@ func (n *node) probe(prefix string) error {
 				continue
 			}
 			if errors.Is(err, driver.ErrInvalidOption) && h.TTL > core.MinTTL { // a RedLock may allow less, and has asked no node
-				h.TTL /= 2
+				h.TTL -= h.TTL / 16 // not much: it waits for its nodes by the TTL
 				continue
 			}
 			if errors.Is(err, driver.ErrUnavailable) && !excused(h, err) || errors.Is(err, driver.ErrClosed) {
@@ -165,16 +168,18 @@ func (n *node) probe(prefix string) error {
 	return nil // it has no keys any more: they are on other nodes
 }
 
-// writeBack tells a node that is back what has happened here. Until it has been told, everybody else waits. It is given twice as many
-// keys at a time while it answers within 100 ms: too few take seconds where it is far away, and too many could overrun it each time.
+// writeBack tells a node that is back what has happened here. Until it has been told, everybody else waits: so many keys go at
+// once, and few only after that has failed. With few, 50,000 leases take 44 s where the node is 25 ms away.
 func (n *node) writeBack() error {
 	b := n.backend
 	b.mu.Lock()
 	n.taken, n.writing = 0, true
-	keys := slices.Collect(maps.Keys(b.holds))
+	keys, atOnce := slices.Collect(maps.Keys(b.holds)), 1024
+	if n.wary {
+		atOnce = 64
+	}
 	b.mu.Unlock()
-	for most := 64; len(keys) > 0; {
-		some, began := keys[:min(most, len(keys))], time.Now()
+	for some := range slices.Chunk(keys, atOnce) {
 		failures := make([]error, len(some))
 		var running sync.WaitGroup
 		for i, key := range some {
@@ -183,9 +188,6 @@ func (n *node) writeBack() error {
 		running.Wait()
 		if err := cmp.Or(failures...); err != nil {
 			return err
-		}
-		if keys = keys[len(some):]; time.Since(began) < 100*time.Millisecond {
-			most = 2 * len(some)
 		}
 	}
 	return nil
