@@ -147,9 +147,6 @@ type carriedKey struct{}
 
 // takePart has c ask for a part in the hold of another process on whose behalf it runs, if there is one.
 func (c *caller) takePart() error {
-	if ownerCounts.accepted.Load() == 0 {
-		return nil // nothing was ever carried, so there is nothing to look for
-	}
 	first, _ := c.ctx.Value(carriedKey{}).(*carried)
 	for held := first; held != nil; held = held.next {
 		if held.name != c.Key.String() {
