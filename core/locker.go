@@ -82,14 +82,11 @@ func given(l Locker) Locker {
 // ("a", "b:c") are two keys. Parts are joined with ":"; a backslash or a colon inside a part is escaped by a
 // backslash. A list of one part is that part as it is when it needs no escape. No parts give "".
 func JoinKey(parts ...string) string {
-	var b strings.Builder
-	for i, p := range parts {
-		if i > 0 {
-			b.WriteByte(':')
-		}
-		_, _ = joinEscape.WriteString(&b, p) // a Builder never fails
+	escaped := make([]string, len(parts))
+	for i, part := range parts {
+		escaped[i] = joinEscape.Replace(part)
 	}
-	return b.String()
+	return strings.Join(escaped, ":")
 }
 
 // An empty part stays apart from no part at all, since the number of colons that are not escaped tells how many
