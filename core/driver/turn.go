@@ -11,10 +11,8 @@ import (
 // NewOwner returns an Owner that nobody else has: whoever knows it may release and extend.
 func NewOwner() string {
 	var bits [16]byte
-	var text [32]byte
 	rand.Read(bits[:]) // never fails; see its documentation
-	hex.Encode(text[:], bits[:])
-	return string(text[:])
+	return hex.EncodeToString(bits[:])
 }
 
 // NewTurn returns a Turn for h, which waits: id, which nobody else has, and who it is:
