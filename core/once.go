@@ -69,9 +69,10 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 
 // unwritable names what in t JSON can never write or read back; "" when there is nothing. within are the types around t.
 func unwritable(t reflect.Type, within []reflect.Type) string {
-	if slices.Contains(within, t) || t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
+	if slices.Contains(within, t) || marshals(t) || marshals(reflect.PointerTo(t)) {
 		return ""
 	}
+	inStruct := slices.ContainsFunc(within, func(around reflect.Type) bool { return around.Kind() == reflect.Struct })
 	within = append(within, t)
 	switch t.Kind() {
 	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.UnsafePointer:
@@ -105,9 +106,13 @@ func unwritable(t reflect.Type, within []reflect.Type) string {
 				return what
 			}
 		}
-		if fields == 0 && t.NumField() > 0 && len(within) == 1 { // within another type it may be a sync.Mutex
+		if fields == 0 && t.NumField() > 0 && !inStruct { // there it may be a sync.Mutex
 			return "a " + t.String() + ", which exports no field"
 		}
 	}
 	return ""
+}
+
+func marshals(t reflect.Type) bool {
+	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }

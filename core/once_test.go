@@ -67,6 +67,8 @@ func TestOnceOfWhatCannotBeKept(t *testing.T) {
 func TestOnceOfATypeThatJSONCannotWrite(t *testing.T) {
 	unwritable[chan int](t)
 	unwritable[struct{ pages int }](t)
+	unwritable[*struct{ pages int }](t)
+	unwritable[map[string][]struct{ pages int }](t)
 	unwritable[map[float64]int](t)
 	unwritable[[]map[struct{ Row, Column int }]string](t)
 }
@@ -132,6 +134,10 @@ func TestOnceKeepsWhatMarshalsByPointer(t *testing.T) {
 		got, err := core.Once(t.Context(), locks, "k", time.Minute, func(context.Context) (invoice, error) { return invoice{*big.NewInt(5)}, nil })
 		if err != nil || got.Cents.Int64() != 5 {
 			t.Errorf("%v, %v", &got.Cents, err)
+		}
+		bare, err := core.Once(t.Context(), locks, "bare", time.Minute, func(context.Context) (big.Int, error) { return *big.NewInt(5), nil })
+		if err != nil || bare.Int64() != 5 {
+			t.Errorf("%v, %v", &bare, err)
 		}
 	}
 }
