@@ -30,7 +30,7 @@ const (
 //   - at once what no waiting would mend: ErrInvalidKey, ErrInvalidOption, ErrConflict, ErrDenied, ErrClosed,
 //     ErrNoLocker.
 //
-// While the backend is away Lead tries again, with growing pauses of up to 10 s, for as long as it takes. After an error
+// While the backend is away Lead goes on asking, as any waiter does, for as long as it takes. After an error
 // of fn it gives the key back and stands by again, after a pause that grows from 1 s to 1 min when it fails each time;
 // wrap fn to log its errors. A key that is kept after ReleaseAfter is waited for. A panic in fn passes through, and
 // releases. opts are those of Acquire; WithWait has no effect.
