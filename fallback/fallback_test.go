@@ -1621,3 +1621,30 @@ func (l *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 	}
 	return grant, nil
 }
+
+// Others can have the key once the store is back, so a lease that it will not have cannot go on.
+func TestALeaseThatTheStoreRefusesIsLostWhenItIsBack(t *testing.T) {
+	for refusal, ttl := range map[error]time.Duration{core.ErrInvalidOption: time.Hour, core.ErrDenied: briefTTL} {
+		bubble(t, func(t *testing.T) {
+			s := newStore()
+			locks := engine(t, fallback.Wrap(brief{s}, fallback.WithOnDegraded(func(d fallback.Degradation) {
+				if d.What == fallback.TakenElsewhere {
+					t.Errorf("nobody has taken %s", d.Key)
+				}
+			})), core.WithTTL(briefTTL))
+			open(t, s, locks, down)
+			refused, other := acquire(t, locks, "refused", core.WithTTL(ttl)), acquire(t, locks, "other")
+			if refusal == core.ErrDenied {
+				s.set("refused", denied)
+			}
+			s.set("", none)
+			wantState(t, locks, "", "closed")
+			synctest.Wait()
+			if cause := context.Cause(refused.Context()); !errors.Is(cause, core.ErrLost) || !errors.Is(cause, refusal) {
+				t.Errorf("its context has ended with %v, want that it is lost for %v", cause, refusal)
+			}
+			_ = refused.Release(t.Context())
+			release(t, other)
+		})
+	}
+}

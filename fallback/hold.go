@@ -3,6 +3,7 @@ package fallback
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -136,7 +137,7 @@ func (b *backend) sweepLater() {
 	}
 }
 
-// lose ends a hold that the store does not have any more. Its engine is told before the key is free here.
+// lose ends a hold that the store does not have any more, or will not have. Its engine is told before the key is free here.
 func (b *backend) lose(h driver.Hold, err error) {
 	own, reason := b.find(h), "taken"
 	if own == nil || own.over() {
@@ -145,7 +146,9 @@ func (b *backend) lose(h driver.Hold, err error) {
 	if errors.Is(err, driver.ErrGone) {
 		reason = "deleted"
 	}
-	if own.state != stored {
+	if !errors.Is(err, driver.ErrLost) {
+		reason, err = "unavailable", fmt.Errorf("%w: the store is back, and refuses it: %w", driver.ErrLost, err)
+	} else if own.state != stored {
 		own.node.taken++
 		b.degraded(TakenElsewhere, own.node, h.Key)
 	}

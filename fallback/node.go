@@ -220,7 +220,11 @@ func (n *node) write(key string) error {
 			}
 		} else {
 			own.TTL, own.Replicas = left, 0
-			_, err = b.extendThere(context.Background(), n, own.Hold)
+			if _, err = b.extendThere(context.Background(), n, own.Hold); refused(err) { // others can have the key from now on
+				b.mu.Lock()
+				b.lose(own.Hold, err)
+				b.mu.Unlock()
+			}
 		}
 		if excused(driver.Hold{}, err) { // no reason to have all other keys wait
 			n.writeLater(key, time.Second)
@@ -231,6 +235,11 @@ func (n *node) write(key string) error {
 		}
 	}
 	return nil
+}
+
+// refused tells whether a store that is well will not have a hold, such as one of a longer TTL than a RedLock allows.
+func refused(err error) bool {
+	return errors.Is(err, driver.ErrInvalidOption) || errors.Is(err, driver.ErrDenied) || errors.Is(err, driver.ErrConflict)
 }
 
 // writeLater writes key after a pause, and again until the node has been told, or is away: then it is told of all keys when it is back.

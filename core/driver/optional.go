@@ -36,7 +36,7 @@ type Lost struct {
 	Key    Key
 	Owner  string
 	Reason string // in a word: "taken", "forced"
-	Err    error  // ErrTaken or ErrGone
+	Err    error  // an ErrLost
 }
 
 // BreakerEvent tells of a transition of a breaker before a store's node.
