@@ -2,7 +2,7 @@
 package stack
 
 // Go runs f in a goroutine whose stack has room for such a trip. It would grow all the same, several times, and copy each time what is
-// on it: half of what the goroutine costs, and 5 % of a lock's time.
+// on it: that costs a lone caller 2 to 4 % of a lock's time.
 func Go(f func()) {
 	go func() {
 		_ = grow(0)
