@@ -1624,7 +1624,7 @@ func (l *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 
 // Others can have the key once the store is back, so a lease that it will not have cannot go on.
 func TestALeaseThatTheStoreRefusesIsLostWhenItIsBack(t *testing.T) {
-	for refusal, ttl := range map[error]time.Duration{core.ErrInvalidOption: time.Hour, core.ErrDenied: briefTTL} {
+	for refusal, ttl := range map[error]time.Duration{core.ErrInvalidOption: time.Hour, core.ErrDenied: briefTTL, core.ErrConflict: briefTTL} {
 		bubble(t, func(t *testing.T) {
 			s := newStore()
 			locks := engine(t, fallback.Wrap(brief{s}, fallback.WithOnDegraded(func(d fallback.Degradation) {
@@ -1634,9 +1634,7 @@ func TestALeaseThatTheStoreRefusesIsLostWhenItIsBack(t *testing.T) {
 			})), core.WithTTL(briefTTL))
 			open(t, s, locks, down)
 			refused, other := acquire(t, locks, "refused", core.WithTTL(ttl)), acquire(t, locks, "other")
-			if refusal == core.ErrDenied {
-				s.set("refused", denied)
-			}
+			s.set("refused", map[error]fault{core.ErrDenied: denied, core.ErrConflict: misused}[refusal])
 			s.set("", none)
 			wantState(t, locks, "", "closed")
 			synctest.Wait()

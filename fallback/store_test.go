@@ -26,6 +26,7 @@ const (
 	slow              // its answers take their time
 	moves             // the slot is on its way to another node
 	quarantined       // it may have forgotten locks, and grants none
+	misused           // what stands at the key is no lock
 )
 
 const slowness = 500 * time.Millisecond
@@ -87,6 +88,8 @@ func reach[T any](s *store, key driver.Key, takes bool, do func(memory core.Back
 		return answer, &driver.QuarantineError{RetryAfter: time.Minute}
 	case f == denied:
 		return answer, driver.ErrDenied
+	case f == misused:
+		return answer, driver.ErrConflict
 	case f == hung:
 		time.Sleep(driver.TripLimit - 10*time.Millisecond)
 		return answer, fmt.Errorf("%w: no answer", driver.ErrUnavailable)
