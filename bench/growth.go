@@ -7,7 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // growth: from 1 to 1,000 goroutines, from 1 to 1,000 keys, from 1 to 3 shards, and what the cost of a lock predicts.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/tracetest"
+	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
 // A key is deleted, and the work is done before the next renewal: somebody else may have worked at the same time, so that is a loss as

@@ -13,7 +13,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // Without a fallback those who may wait outlast an outage that is longer than all that is tried once, also those who come in the

@@ -8,8 +8,8 @@ import (
 	"github.com/labstack/echo/v5"
 
 	"github.com/latchkit/latchkit/echo5lock"
-	"github.com/latchkit/latchkit/internal/adaptertest"
-	"github.com/latchkit/latchkit/internal/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // Here are troubles that are no outage of a key's server. Taken for one, they would give the key a second holder.

@@ -3,7 +3,7 @@ package grpclock_test
 import (
 	"testing"
 
-	"github.com/latchkit/latchkit/internal/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
 // An adapter costs its user one import.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
 func BenchmarkOverhead(b *testing.B) {

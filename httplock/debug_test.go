@@ -14,7 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/tracetest"
+	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
 // page asks a DebugHandler as a client that accepts the given type.

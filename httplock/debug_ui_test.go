@@ -12,8 +12,8 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/browsertest"
-	"github.com/latchkit/latchkit/internal/tracetest"
+	"github.com/latchkit/latchkit/internal/testutil/browsertest"
+	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
 var views = map[string]browsertest.View{

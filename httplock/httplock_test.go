@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/adaptertest"
-	"github.com/latchkit/latchkit/internal/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }

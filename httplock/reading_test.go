@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/latchkit/latchkit/internal/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
 // The key is what the handler reads, in whatever way net/http has for it.

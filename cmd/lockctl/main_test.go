@@ -16,9 +16,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/leakcheck"
-	"github.com/latchkit/latchkit/internal/redistest"
-	"github.com/latchkit/latchkit/internal/tracetest"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }

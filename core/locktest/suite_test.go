@@ -5,8 +5,8 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/internal/leakcheck"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/examples/internal/demo"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 const want = "order 42: 1 handled, 49 refused; other orders: 20 handled"

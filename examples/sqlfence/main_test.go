@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/examples/internal/demo"
-	"github.com/latchkit/latchkit/internal/leakcheck"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }

@@ -9,8 +9,8 @@ import (
 
 	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/examples/tracing/otlptest"
-	"github.com/latchkit/latchkit/internal/leakcheck"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }

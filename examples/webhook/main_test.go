@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/examples/internal/demo"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 func TestOnEmbeddedRedis(t *testing.T) { expect(t, "") }

@@ -8,7 +8,7 @@ import (
 	"github.com/go-chi/chi/v5"
 
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
 func TestRequestsOnChi(t *testing.T) { adaptertest.RunHTTP(t, onChi) }

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 func stopClient(a *arena) {

@@ -24,7 +24,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/embedded"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // patience is for the slowest machine; what is right ends within a few seconds.

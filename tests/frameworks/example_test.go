@@ -15,7 +15,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
 // locks stands for one with a store, such as core.New(core.Redis(rdb)).

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 	. "github.com/latchkit/latchkit/otellock"
 	"go.opentelemetry.io/otel/attribute"
 	sdkmetric "go.opentelemetry.io/otel/sdk/metric"

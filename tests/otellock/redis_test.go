@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	. "github.com/latchkit/latchkit/otellock"
 	"github.com/redis/go-redis/v9"
 	"go.opentelemetry.io/otel/codes"

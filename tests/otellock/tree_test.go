@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	. "github.com/latchkit/latchkit/otellock"
 	"go.opentelemetry.io/otel/codes"
 )

@@ -15,7 +15,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/internal/redisstore"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // call is one of a store, with what is expected of it.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/internal/redisstore"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 var compareAndDelete = redis.NewScript(`return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1])`)

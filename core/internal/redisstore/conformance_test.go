@@ -9,7 +9,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/driver/drivertest"
 	"github.com/latchkit/latchkit/core/internal/redisstore"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 func run(t *testing.T, rdb redis.UniversalClient) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/internal/redisstore"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // oldLock is a service that still speaks the protocol with plain commands: SETNX, GET, GETSET, DEL.

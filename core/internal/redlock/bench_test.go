@@ -8,7 +8,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/internal/redisstore"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // BenchmarkPair takes locks and releases them, each goroutine its own, on a RedLock and on one server alone.

@@ -1,7 +1,7 @@
 package redlock
 
 import (
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/redis/go-redis/v9"
 	"testing"
 

@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/latchkit/latchkit/internal/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
 
 var (

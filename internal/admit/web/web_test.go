@@ -14,7 +14,7 @@ import (
 	"testing/iotest"
 
 	"github.com/latchkit/latchkit/internal/admit"
-	"github.com/latchkit/latchkit/internal/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/admit"
-	"github.com/latchkit/latchkit/internal/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // RunHTTPOnRedis runs the cases of Run on a real Redis server, and then takes the server away.
