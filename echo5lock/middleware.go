@@ -57,8 +57,8 @@ func (m *middleware) wrap(next echo.HandlerFunc) echo.HandlerFunc {
 			return next(c)
 		}
 		x := &exchange{middleware: m, c: c, next: next}
-		if verdict := m.Serve(c.Response(), c.Request(), x); verdict != nil {
-			return m.refuse(c, verdict)
+		if rejection := m.Serve(c.Response(), c.Request(), x); rejection != nil {
+			return m.refuse(c, rejection)
 		}
 		return x.err
 	}
@@ -99,7 +99,7 @@ func (x *exchange) Route() string {
 }
 
 // Handle runs the handler. An error that counts as a success is answered here, so that it can be kept.
-func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err error) {
+func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
 	c, request, response := x.c, x.c.Request(), x.c.Response()
 	c.SetRequest(r)
 	c.SetResponse(o.Writer())
@@ -122,7 +122,7 @@ func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err er
 
 // refuse answers the request. A handler of the user's that neither answers nor returns an error must not end as an empty
 // 200, nor one that hands the refusal back as a 500.
-func (m *middleware) refuse(c *echo.Context, v *admit.Verdict) error {
+func (m *middleware) refuse(c *echo.Context, v *admit.Rejection) error {
 	if web.Replay(c.Request().Context(), c.Response(), v) {
 		return nil
 	}

@@ -57,8 +57,8 @@ func (m *middleware) wrap(next echo.HandlerFunc) echo.HandlerFunc {
 			return next(c)
 		}
 		x := &exchange{middleware: m, c: c, next: next}
-		if verdict := m.Serve(c.Response().Writer, c.Request(), x); verdict != nil {
-			return m.refuse(c, verdict)
+		if rejection := m.Serve(c.Response().Writer, c.Request(), x); rejection != nil {
+			return m.refuse(c, rejection)
 		}
 		return x.err
 	}
@@ -82,7 +82,7 @@ func (x *exchange) Route() string {
 }
 
 // Handle runs the handler. An error that counts as a success is answered here, so that it can be kept.
-func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err error) {
+func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
 	c, outer, response := x.c, x.c.Request(), x.c.Response()
 	within := response.Writer
 	c.SetRequest(r)
@@ -106,7 +106,7 @@ func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err er
 
 // refuse answers the request. A handler of the user's that neither answers nor returns an error must not end as an empty
 // 200, nor one that hands the refusal back as a 500.
-func (m *middleware) refuse(c echo.Context, v *admit.Verdict) error {
+func (m *middleware) refuse(c echo.Context, v *admit.Rejection) error {
 	if web.Replay(c.Request().Context(), c.Response(), v) {
 		return nil
 	}

@@ -77,7 +77,7 @@ func onBody(value web.Value[*http.Request]) web.Value[*gin.Context] {
 		if kept, ok := c.Get(gin.BodyBytesKey); ok {
 			unread, err := web.Unread(c.Request)
 			var key *admit.KeyError
-			if errors.As(err, &key) && key.Row == admit.TooLarge {
+			if errors.As(err, &key) && key.Reason == admit.TooLarge {
 				return "", err
 			}
 			if data, ok := kept.([]byte); ok && len(unread) == 0 {

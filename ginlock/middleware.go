@@ -54,8 +54,8 @@ func (m *middleware) handle(c *gin.Context) {
 	if c.FullPath() == "" || m.skip != nil && m.skip(c) {
 		return
 	}
-	if verdict := m.Serve(c.Writer, c.Request, &exchange{middleware: m, c: c}); verdict != nil {
-		m.refuse(c, verdict)
+	if rejection := m.Serve(c.Writer, c.Request, &exchange{middleware: m, c: c}); rejection != nil {
+		m.refuse(c, rejection)
 	}
 }
 
@@ -84,7 +84,7 @@ var wholeBody = onBody(func(r *http.Request) (string, error) {
 
 // Handle runs the handlers. An error that was added while no body was written is left to an error middleware, which has not
 // answered yet.
-func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err error) {
+func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
 	c, before := x.c, len(x.c.Errors)
 	outer, within := c.Request, c.Writer
 	x.writer = writer{within, o, o.Writer()}
@@ -114,7 +114,7 @@ func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err er
 }
 
 // refuse answers the request. An error of the server's stands in c.Errors too, for logs.
-func (m *middleware) refuse(c *gin.Context, v *admit.Verdict) {
+func (m *middleware) refuse(c *gin.Context, v *admit.Rejection) {
 	c.Abort()
 	if web.Replay(c.Request.Context(), c.Writer, v) {
 		return

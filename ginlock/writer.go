@@ -15,7 +15,7 @@ import (
 // the first byte by itself: a middleware's writer may hold both back, to add an ETag.
 type writer struct {
 	gin.ResponseWriter
-	outcome *web.Outcome
+	outcome *web.Recorder
 	watched http.ResponseWriter // the outcome's
 }
 

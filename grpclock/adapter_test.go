@@ -128,7 +128,7 @@ type streamUnder struct {
 
 func (s streamUnder) Context() context.Context { return s.ctx }
 
-var rows = map[string]admit.Row{
+var rows = map[string]admit.Reason{
 	grpclock.ReasonBusy:        admit.Busy,
 	grpclock.ReasonCompleted:   admit.Completed,
 	grpclock.ReasonMismatch:    admit.Mismatch,
@@ -147,9 +147,9 @@ func answer(err error) (a adaptertest.Answer) {
 	a.RetryAfter = max(retryInfo(err), 0)
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok {
-			a.Row = rows[info.Reason]
+			a.Reason = rows[info.Reason]
 		}
 	}
-	a.Failed = a.Row == 0
+	a.Failed = a.Reason == 0
 	return a
 }

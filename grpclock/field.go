@@ -80,7 +80,7 @@ func protobuf(message any) proto.Message {
 }
 
 func (f *field) misuse(format string, args ...any) error {
-	return &admit.KeyError{Row: admit.Misuse, Text: f.what + " " + fmt.Sprintf(format, args...)}
+	return &admit.KeyError{Reason: admit.Misuse, Text: f.what + " " + fmt.Sprintf(format, args...)}
 }
 
 func usable(kind protoreflect.Kind) bool {

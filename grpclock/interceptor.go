@@ -25,16 +25,16 @@ func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterce
 		if !d.guards(method) {
 			return handler(ctx, req)
 		}
-		visit, verdict := d.enter(ctx, method, req)
+		admission, rejection := d.enter(ctx, method, req)
 		switch {
-		case verdict != nil:
-			return answer(ctx, verdict)
-		case visit == nil:
+		case rejection != nil:
+			return answer(ctx, rejection)
+		case admission == nil:
 			return handler(ctx, req)
 		}
 		success, kept := false, []byte(nil) // a panic leaves it so
-		defer func() { visit.Leave(success, kept) }()
-		under := visit.Context()
+		defer func() { admission.Leave(success, kept) }()
+		under := admission.Context()
 		if d.guard.Replay > 0 {
 			under = detached{under, ctx}
 		}
@@ -42,7 +42,7 @@ func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterce
 		if isRefusal(err) {
 			return resp, err
 		}
-		if lost := visit.Lost(cancelled(err)); lost != nil {
+		if lost := admission.Lost(cancelled(err)); lost != nil {
 			return answer(ctx, lost)
 		}
 		if success = d.succeeded(ctx, resp, err); success && d.guard.Replay > 0 {
@@ -112,8 +112,8 @@ func (d *door) guards(method string) bool {
 	return d.methods[method]
 }
 
-// enter takes the call's key. Neither a Visit nor a Verdict: the call passes unlocked.
-func (d *door) enter(ctx context.Context, method string, req any) (*admit.Visit, *admit.Verdict) {
+// enter takes the call's key. Neither an Admission nor a Rejection: the call passes unlocked.
+func (d *door) enter(ctx context.Context, method string, req any) (*admit.Admission, *admit.Rejection) {
 	key, _, err := d.key.read(ctx, method, req)
 	switch {
 	case errors.Is(err, errUnlocked):
@@ -156,8 +156,8 @@ func cancelled(err error) error {
 }
 
 // answer is what a unary call gets whose handler does not answer.
-func answer(ctx context.Context, v *admit.Verdict) (resp any, err error) {
-	if resp, err, ok := replay(ctx, v.Kept); ok {
+func answer(ctx context.Context, v *admit.Rejection) (resp any, err error) {
+	if resp, err, ok := replay(ctx, v.Stored); ok {
 		return resp, err
 	}
 	return nil, refuse(ctx, v, unaryTrailer(ctx))

@@ -60,7 +60,7 @@ func replay(ctx context.Context, stored []byte) (resp any, err error, ok bool) {
 func fingerprint(method string, req any) (string, error) {
 	m := protobuf(req)
 	if m == nil {
-		return "", &admit.KeyError{Row: admit.Misuse, Text: fmt.Sprintf("WithReplay: a %T is no protobuf message", req)}
+		return "", &admit.KeyError{Reason: admit.Misuse, Text: fmt.Sprintf("WithReplay: a %T is no protobuf message", req)}
 	}
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(m)
 	return admit.Fingerprint([]byte(method), data), err

@@ -46,12 +46,12 @@ func (r *refusal) Unwrap() error              { return r.cause }
 // isRefusal tells whether a lock further in has refused the call. That answer stands, and is never a success.
 func isRefusal(err error) bool { return errors.As(err, new(*refusal)) }
 
-// refuse turns a verdict under ctx into the call's error, and says in the trailer when a client's own retries may come
+// refuse turns a rejection under ctx into the call's error, and says in the trailer when a client's own retries may come
 // again.
-func refuse(ctx context.Context, v *admit.Verdict, setTrailer func(metadata.MD)) error {
+func refuse(ctx context.Context, v *admit.Rejection, setTrailer func(metadata.MD)) error {
 	code, reason, message := reply(ctx, v)
 	details := make([]protoadapt.MessageV1, 0, 2)
-	if v.RetryAfter > 0 && v.Row != admit.Deadline {
+	if v.RetryAfter > 0 && v.Reason != admit.Deadline {
 		details = append(details, &errdetails.RetryInfo{RetryDelay: durationpb.New(v.RetryAfter)})
 	}
 	details = append(details, &errdetails.ErrorInfo{Reason: reason, Domain: ErrorDomain})
@@ -59,7 +59,7 @@ func refuse(ctx context.Context, v *admit.Verdict, setTrailer func(metadata.MD))
 	if detailed, err := st.WithDetails(details...); err == nil {
 		st = detailed
 	}
-	if v.Row == admit.Busy {
+	if v.Reason == admit.Busy {
 		setTrailer(metadata.Pairs(pushbackTrailer, milliseconds(v.RetryAfter)))
 	}
 	return &refusal{st, v.Err}
@@ -78,8 +78,8 @@ func milliseconds(d time.Duration) string {
 }
 
 // reply is the table of statuses.
-func reply(ctx context.Context, v *admit.Verdict) (code codes.Code, reason, message string) {
-	switch v.Row {
+func reply(ctx context.Context, v *admit.Rejection) (code codes.Code, reason, message string) {
+	switch v.Reason {
 	case admit.Busy:
 		return codes.Aborted, ReasonBusy, "another request for this resource is being handled"
 	case admit.Completed:
@@ -91,7 +91,7 @@ func reply(ctx context.Context, v *admit.Verdict) (code codes.Code, reason, mess
 	case admit.Unavailable:
 		return codes.Unavailable, ReasonUnavailable, "the request cannot be handled now"
 	case admit.Deadline, admit.Gone:
-		// A detached visit has a timer of its own, which may be the first to ring.
+		// A detached admission has a timer of its own, which may be the first to ring.
 		return cmp.Or(status.FromContextError(ctx.Err()).Code(), codes.DeadlineExceeded), ReasonWaitEnded, "the call ended while it waited for its turn"
 	case admit.LeaseLost:
 		return codes.Aborted, ReasonLeaseLost, "the request was interrupted"

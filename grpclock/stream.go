@@ -26,12 +26,12 @@ type lockedStream struct {
 	locked  []string                // parts as the first message gave them; of the receiving goroutine only
 	success bool                    // the handler's answer starts the cooldown; of the handler's goroutine only
 
-	mu      sync.Mutex
-	ctx     context.Context // the handler's
-	visit   *admit.Visit
-	unwatch func() bool
-	refusal error
-	left    bool
+	mu        sync.Mutex
+	ctx       context.Context // the handler's
+	admission *admit.Admission
+	unwatch   func() bool
+	refusal   error
+	left      bool
 }
 
 func newLockedStream(d *door, ss grpc.ServerStream, method string) *lockedStream {
@@ -107,14 +107,14 @@ func (s *lockedStream) refused() error {
 // enter takes the lock. req is nil when the key needs no message.
 func (s *lockedStream) enter(req any) error {
 	s.asked = true
-	visit, verdict := s.door.enter(s.parent, s.method, req)
-	if visit != nil {
+	admission, rejection := s.door.enter(s.parent, s.method, req)
+	if admission != nil {
 		for _, part := range s.parts {
 			key, _, _ := part.read(s.parent, s.method, req)
 			s.locked = append(s.locked, key)
 		}
 	}
-	return s.settle(visit, verdict)
+	return s.settle(admission, rejection)
 }
 
 // compare refuses a later message that gives another key, or a part of one: the handler would work on what is not locked.
@@ -124,37 +124,37 @@ func (s *lockedStream) compare(req any) error {
 		key, _, err := s.parts[i].read(s.parent, s.method, req)
 		var why *admit.KeyError
 		if silent := errors.As(err, &why) && why.Absent; !silent && (err != nil || key != locked) {
-			other := &admit.KeyError{Row: admit.BadKey, Text: "a later message of the stream has another key than the first, or an unusable one", Cause: err}
+			other := &admit.KeyError{Reason: admit.BadKey, Text: "a later message of the stream has another key than the first, or an unusable one", Cause: err}
 			return s.settle(nil, s.door.guard.RefuseKey(s.parent, other))
 		}
 	}
 	return nil
 }
 
-// settle makes the visit or the refusal the stream's.
-func (s *lockedStream) settle(visit *admit.Visit, verdict *admit.Verdict) error {
-	if verdict != nil {
-		err := refuse(s.parent, verdict, s.SetTrailer)
+// settle makes the admission or the refusal the stream's.
+func (s *lockedStream) settle(admission *admit.Admission, rejection *admit.Rejection) error {
+	if rejection != nil {
+		err := refuse(s.parent, rejection, s.SetTrailer)
 		defer s.end(err) // the handler may wait for that, and leave receiving to a goroutine
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.refusal = err
 		return err
 	}
-	if visit == nil || s.keep(visit) {
+	if admission == nil || s.keep(admission) {
 		return nil
 	}
-	visit.Leave(false, nil)
+	admission.Leave(false, nil)
 	return status.FromContextError(context.Canceled).Err()
 }
 
-// keep makes the visit the stream's. False: the handler has returned meanwhile, and nobody else would end it.
-func (s *lockedStream) keep(visit *admit.Visit) bool {
+// keep makes the admission the stream's. False: the handler has returned meanwhile, and nobody else would end it.
+func (s *lockedStream) keep(admission *admit.Admission) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.left {
-		s.visit, s.ctx = visit, visit.Context()
-		s.unwatch = context.AfterFunc(s.ctx, func() { s.end(context.Cause(visit.Context())) })
+		s.admission, s.ctx = admission, admission.Context()
+		s.unwatch = context.AfterFunc(s.ctx, func() { s.end(context.Cause(admission.Context())) })
 	}
 	return !s.left
 }
@@ -162,31 +162,31 @@ func (s *lockedStream) keep(visit *admit.Visit) bool {
 // answer is the call's error: the refusal whatever the handler made of it, or what the handler returned.
 func (s *lockedStream) answer(err error) error {
 	s.mu.Lock()
-	refusal, visit := s.refusal, s.visit
+	refusal, admission := s.refusal, s.admission
 	s.mu.Unlock()
 	switch {
 	case refusal != nil:
 		return refusal
-	case visit == nil, isRefusal(err):
+	case admission == nil, isRefusal(err):
 		return err
 	}
 	outer := s.ServerStream.Context() // parent has ended when the lease was lost
-	if lost := visit.Lost(cancelled(err)); lost != nil {
+	if lost := admission.Lost(cancelled(err)); lost != nil {
 		return refuse(outer, lost, s.SetTrailer)
 	}
 	s.success = s.door.succeeded(outer, nil, err)
 	return err
 }
 
-// leave ends the visit when the handler has returned or panicked.
+// leave ends the admission when the handler has returned or panicked.
 func (s *lockedStream) leave() {
 	s.mu.Lock()
 	s.left = true
-	visit, unwatch := s.visit, s.unwatch
+	admission, unwatch := s.admission, s.unwatch
 	s.mu.Unlock()
-	if visit != nil {
+	if admission != nil {
 		unwatch()
-		visit.Leave(s.success, nil)
+		admission.Leave(s.success, nil)
 	}
 	s.end(nil) // ends a wait for the lock in a receiving goroutine that the handler has left behind
 }

@@ -105,7 +105,7 @@ func (l *lockedBuffer) String() string {
 }
 
 // The table of statuses, and R8, R15, R20.
-func TestStatusOfEachVerdict(t *testing.T) {
+func TestStatusOfEachRejection(t *testing.T) {
 	failing := func(err error) core.LockerFunc {
 		return func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }
 	}

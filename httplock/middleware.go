@@ -38,8 +38,8 @@ func (c *config) wrap(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		if verdict := c.Serve(w, r, &exchange{c, next, r}); verdict != nil {
-			c.refuse(w, r, verdict)
+		if rejection := c.Serve(w, r, &exchange{c, next, r}); rejection != nil {
+			c.refuse(w, r, rejection)
 		}
 	})
 }
@@ -56,7 +56,7 @@ func (x *exchange) Key() (string, error) { return x.key(x.outer) }
 func (x *exchange) Route() string { return x.outer.Pattern }
 
 // Handle runs the handler.
-func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err error) {
+func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
 	defer web.Settle(x.outer, r)
 	x.next.ServeHTTP(o.Writer(), r)
 	if x.isSuccess != nil {
@@ -66,7 +66,7 @@ func (x *exchange) Handle(o *web.Outcome, r *http.Request) (success bool, err er
 }
 
 // refuse answers the request. A handler of the user's that writes nothing must not end as an empty 200.
-func (c *config) refuse(w http.ResponseWriter, r *http.Request, v *admit.Verdict) {
+func (c *config) refuse(w http.ResponseWriter, r *http.Request, v *admit.Rejection) {
 	if web.Replay(r.Context(), w, v) {
 		return
 	}

@@ -88,11 +88,11 @@ func (r *Refusal) MarshalJSON() ([]byte, error) {
 // RefusalOf turns an error of core.Acquire under ctx, or of a KeyFunc, into what this package would answer: for handlers
 // that lock by hand. What only the people who run the service can mend is logged.
 func RefusalOf(ctx context.Context, err error) *Refusal {
-	var v *admit.Verdict
+	var v *admit.Rejection
 	if !errors.As(err, &v) {
 		v = new(admit.Guard).Refuse(ctx, err)
 	}
-	r := replies[v.Row]
+	r := replies[v.Reason]
 	r.RetryAfter, r.cause = v.RetryAfter, v.Err
 	if text := v.Text(); text != "" {
 		r.Detail = text
@@ -101,7 +101,7 @@ func RefusalOf(ctx context.Context, err error) *Refusal {
 }
 
 // replies is the table of replies, for HTTP.
-var replies = map[admit.Row]Refusal{
+var replies = map[admit.Reason]Refusal{
 	admit.Busy: {Status: http.StatusConflict, Type: TypeBusy,
 		Title: "The resource is busy", Detail: "Another request for this resource is being handled."},
 	admit.Completed: {Status: http.StatusConflict, Type: TypeCompleted,

@@ -55,7 +55,7 @@ func TestClassify(t *testing.T) {
 		name string
 		ctx  context.Context
 		err  error
-		want Row
+		want Reason
 	}{
 		{"busy", live, busy, Busy},
 		{"busy, wrapped", live, fmt.Errorf("x: %w", busy), Busy},
@@ -83,8 +83,8 @@ func TestClassify(t *testing.T) {
 		{"too large", live, TooLargeBody(1, nil), TooLarge},
 	} {
 		v := classify(c.ctx, c.err)
-		if v.Row != c.want || !errors.Is(v, c.err) {
-			t.Errorf("%s: %v (%v), want %v", c.name, v.Row, v.Err, c.want)
+		if v.Reason != c.want || !errors.Is(v, c.err) {
+			t.Errorf("%s: %v (%v), want %v", c.name, v.Reason, v.Err, c.want)
 		}
 	}
 }
@@ -94,13 +94,13 @@ func TestRefuseKey(t *testing.T) {
 	secret := errors.New("secret")
 	var g Guard
 	v := g.RefuseKey(context.Background(), secret)
-	if v.Row != BadKey || !errors.Is(v, secret) || !errors.Is(v, core.ErrInvalidKey) || v.Text() == "" {
+	if v.Reason != BadKey || !errors.Is(v, secret) || !errors.Is(v, core.ErrInvalidKey) || v.Text() == "" {
 		t.Errorf("%+v", v)
 	}
-	if v := g.RefuseKey(context.Background(), core.ErrUnavailable); v.Row != BadKey {
+	if v := g.RefuseKey(context.Background(), core.ErrUnavailable); v.Reason != BadKey {
 		t.Errorf("%+v", v)
 	}
-	if v := g.RefuseKey(endedBy(nil), context.Canceled); v.Row != Gone {
+	if v := g.RefuseKey(endedBy(nil), context.Canceled); v.Reason != Gone {
 		t.Errorf("%+v", v)
 	}
 }
@@ -113,7 +113,7 @@ func TestLeave(t *testing.T) {
 		success bool
 		lose    bool
 		dead    bool
-		want    Row // of the next; 0: admitted
+		want    Reason // of the next; 0: admitted
 	}{
 		{"success", true, false, false, Completed},
 		{"success of a caller that has gone", true, false, true, Completed},
@@ -125,7 +125,7 @@ func TestLeave(t *testing.T) {
 			pay := Request{Key: c.name, Operation: "pay"}
 			under, cancel := context.WithCancel(ctx)
 			defer cancel()
-			visit, v := g.Enter(under, pay)
+			admission, v := g.Enter(under, pay)
 			if v != nil {
 				t.Fatal(v)
 			}
@@ -133,18 +133,18 @@ func TestLeave(t *testing.T) {
 				if err := locks.ForceRelease(ctx, "pay "+c.name); err != nil {
 					t.Fatal(err)
 				}
-				<-visit.Context().Done()
+				<-admission.Context().Done()
 			}
 			if c.dead {
 				cancel()
 			}
-			visit.Leave(c.success, nil)
-			visit, v = g.Enter(ctx, pay)
-			if c.want == 0 && v != nil || c.want != 0 && (v == nil || v.Row != c.want) {
+			admission.Leave(c.success, nil)
+			admission, v = g.Enter(ctx, pay)
+			if c.want == 0 && v != nil || c.want != 0 && (v == nil || v.Reason != c.want) {
 				t.Errorf("the next: %+v, want %v", v, c.want)
 			}
 			if v == nil {
-				visit.Leave(false, nil)
+				admission.Leave(false, nil)
 			}
 		})
 	}
@@ -154,12 +154,12 @@ func TestLeave(t *testing.T) {
 // The work is done, whatever its answer weighs.
 func TestAnAnswerTooLargeToKeep(t *testing.T) {
 	g := Guard{Locker: locktest.New(t), Replay: time.Minute}
-	visit, v := g.Enter(context.Background(), Request{Key: "submission"})
+	admission, v := g.Enter(context.Background(), Request{Key: "submission"})
 	if v != nil {
 		t.Fatal(v)
 	}
-	visit.Leave(true, make([]byte, core.MaxResult+1))
-	if _, v = g.Enter(context.Background(), Request{Key: "submission"}); v == nil || v.Row != Completed {
+	admission.Leave(true, make([]byte, core.MaxResult+1))
+	if _, v = g.Enter(context.Background(), Request{Key: "submission"}); v == nil || v.Reason != Completed {
 		t.Errorf("the next: %+v, want %v", v, Completed)
 	}
 }
@@ -173,11 +173,11 @@ func TestOnlyTheOperationIsRemembered(t *testing.T) {
 		return locks.Acquire(ctx, key, opts...)
 	})}
 	for _, operation := range []string{"pay", "cancel"} {
-		visit, v := g.Enter(t.Context(), Request{Key: "order:42", Operation: operation})
+		admission, v := g.Enter(t.Context(), Request{Key: "order:42", Operation: operation})
 		if v != nil {
 			t.Fatalf("%s: %+v", operation, v)
 		}
-		visit.Leave(true, nil)
+		admission.Leave(true, nil)
 	}
 }
 
@@ -186,29 +186,29 @@ func TestLost(t *testing.T) {
 	locks := locktest.New(t)
 	ctx := context.Background()
 	g := &Guard{Locker: locks, RetryAfter: 3 * time.Second}
-	visit, v := g.Enter(ctx, Request{Key: "k"})
+	admission, v := g.Enter(ctx, Request{Key: "k"})
 	if v != nil {
 		t.Fatal(v)
 	}
-	defer visit.Leave(false, nil)
-	if v := visit.Lost(context.Canceled); v != nil {
+	defer admission.Leave(false, nil)
+	if v := admission.Lost(context.Canceled); v != nil {
 		t.Errorf("a lease that lives: %+v", v)
 	}
-	if v := visit.Lost(errors.Join(errors.New("other"), core.ErrMaxHold)); v == nil || v.Row != LeaseLost {
+	if v := admission.Lost(errors.Join(errors.New("other"), core.ErrMaxHold)); v == nil || v.Reason != LeaseLost {
 		t.Errorf("another lease: %+v", v)
 	}
 	if err := locks.ForceRelease(ctx, "k"); err != nil {
 		t.Fatal(err)
 	}
-	<-visit.Context().Done()
+	<-admission.Context().Done()
 	for err, want := range map[error]bool{
-		context.Canceled: true, context.Cause(visit.Context()): true, errors.New("other"): false, nil: false,
+		context.Canceled: true, context.Cause(admission.Context()): true, errors.New("other"): false, nil: false,
 	} {
-		v := visit.Lost(err)
+		v := admission.Lost(err)
 		if (v != nil) != want {
 			t.Errorf("%v: %+v", err, v)
 		}
-		if v != nil && (v.Row != LeaseLost || !errors.Is(v, core.ErrLost) || v.RetryAfter != g.RetryAfter) {
+		if v != nil && (v.Reason != LeaseLost || !errors.Is(v, core.ErrLost) || v.RetryAfter != g.RetryAfter) {
 			t.Errorf("%v: %+v", err, v)
 		}
 	}
@@ -218,13 +218,13 @@ func TestLost(t *testing.T) {
 func TestAWriterWithinAReader(t *testing.T) {
 	locks := locktest.New(t)
 	outer := Guard{Locker: locks, Acquire: []core.Option{core.WithShared()}}
-	visit, v := outer.Enter(t.Context(), Request{Key: "k"})
+	admission, v := outer.Enter(t.Context(), Request{Key: "k"})
 	if v != nil {
 		t.Fatal(v)
 	}
-	defer visit.Leave(false, nil)
+	defer admission.Leave(false, nil)
 	inner := Guard{Locker: locks}
-	if _, v = inner.Enter(visit.Context(), Request{Key: "k"}); v == nil || v.Row != Misuse || v.RetryAfter != 0 {
+	if _, v = inner.Enter(admission.Context(), Request{Key: "k"}); v == nil || v.Reason != Misuse || v.RetryAfter != 0 {
 		t.Errorf("%+v, want %v", v, Misuse)
 	}
 }
@@ -238,11 +238,11 @@ func TestOptionsAreNotShared(t *testing.T) {
 		}
 		return nil, nil
 	})
-	visit, v := g.Enter(context.Background(), Request{Key: "k"})
+	admission, v := g.Enter(context.Background(), Request{Key: "k"})
 	if v != nil {
 		t.Fatal(v)
 	}
-	visit.Leave(true, nil) // of a lock that was not needed
+	admission.Leave(true, nil) // of a lock that was not needed
 }
 
 // slowClock is a context that ends a moment after its deadline, as any does.
@@ -260,13 +260,13 @@ func TestDeadlineOfADetachedVisit(t *testing.T) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	})}
-	if _, v := g.Enter(slowClock{ctx, time.Now()}, Request{Key: "k"}); v == nil || v.Row != Deadline {
+	if _, v := g.Enter(slowClock{ctx, time.Now()}, Request{Key: "k"}); v == nil || v.Reason != Deadline {
 		t.Errorf("%+v, want %v", v, Deadline)
 	}
 }
 
 func TestEmptyKey(t *testing.T) {
-	if _, v := new(Guard).Enter(context.Background(), Request{}); v == nil || v.Row != BadKey || !errors.Is(v, core.ErrInvalidKey) {
+	if _, v := new(Guard).Enter(context.Background(), Request{}); v == nil || v.Reason != BadKey || !errors.Is(v, core.ErrInvalidKey) {
 		t.Errorf("%+v", v)
 	}
 }

@@ -1,15 +1,15 @@
-// Package admit is what all adapters share: a key becomes a lease, or a verdict; a success becomes a kept answer, or a
-// cooldown. It knows no protocol. An adapter turns its request into a key and a verdict into a reply:
+// Package admit is what all adapters share: a key becomes a lease, or a rejection; a success becomes a kept answer, or a
+// cooldown. It knows no protocol. An adapter turns its request into a key and a rejection into a reply:
 //
-//	visit, verdict := guard.Enter(ctx, admit.Request{Key: key, Operation: operation})
-//	if verdict != nil {
-//		return reply(verdict) // or verdict.Kept, the first answer
+//	admission, rejection := guard.Enter(ctx, admit.Request{Key: key, Operation: operation})
+//	if rejection != nil {
+//		return reply(rejection) // or rejection.Stored, the first answer
 //	}
 //	success := false // a panic leaves it so
-//	defer func() { visit.Leave(success, answer) }()
-//	err := handle(visit.Context())
-//	if verdict := visit.Lost(err); verdict != nil {
-//		return reply(verdict)
+//	defer func() { admission.Leave(success, answer) }()
+//	err := handle(admission.Context())
+//	if rejection := admission.Lost(err); rejection != nil {
+//		return reply(rejection)
 //	}
 //	success = err == nil
 //

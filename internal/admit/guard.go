@@ -37,12 +37,12 @@ type Request struct {
 	Fingerprint string
 }
 
-// Enter takes what the request needs. A nil Verdict means admitted; then Leave must follow, also when the handler panics.
-func (g *Guard) Enter(ctx context.Context, r Request) (*Visit, *Verdict) {
+// Enter takes what the request needs. A nil Rejection means admitted; then Leave must follow, also when the handler panics.
+func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 	if err := checkKey(r.Key); err != nil {
 		return nil, g.Refuse(ctx, err)
 	}
-	v := &Visit{guard: g, outer: ctx, ctx: ctx}
+	v := &Admission{guard: g, outer: ctx, ctx: ctx}
 	stay := func() bool { return true }
 	if g.Detached || g.Replay > 0 {
 		stay = v.detach()
@@ -54,7 +54,7 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Visit, *Verdict) {
 	}
 	if err != nil {
 		v.Leave(false, nil)
-		if deadline, ok := ctx.Deadline(); ok { // a detached visit has a timer of its own, which may be the first to ring
+		if deadline, ok := ctx.Deadline(); ok { // a detached admission has a timer of its own, which may be the first to ring
 			var cancel func()
 			ctx, cancel = context.WithDeadline(ctx, deadline)
 			defer cancel()
@@ -85,23 +85,23 @@ func (g *Guard) keys(r Request) (first, second string) {
 // Remembers tells whether the Guard remembers operations, and so has to know them.
 func (g *Guard) Remembers() bool { return g.Cooldown > 0 && g.Replay == 0 }
 
-// Refuse is the Verdict on an error of Acquire, with the advice when to come again. An error of the programmer or of the
+// Refuse is the Rejection on an error of Acquire, with the advice when to come again. An error of the programmer or of the
 // set-up is logged here.
-func (g *Guard) Refuse(ctx context.Context, err error) *Verdict {
+func (g *Guard) Refuse(ctx context.Context, err error) *Rejection {
 	return g.refuse(ctx, Request{}, err)
 }
 
-// RefuseKey is the Verdict on a request whose key could not be read. What a key function returns is the caller's mistake, unless ctx
+// RefuseKey is the Rejection on a request whose key could not be read. What a key function returns is the caller's mistake, unless ctx
 // has ended, or a KeyError says otherwise.
-func (g *Guard) RefuseKey(ctx context.Context, err error) *Verdict {
+func (g *Guard) RefuseKey(ctx context.Context, err error) *Rejection {
 	var key *KeyError
 	if !errors.As(err, &key) && ended(ctx, err) == nil {
-		err = &KeyError{Row: BadKey, Text: "the request carries no usable key", Cause: err}
+		err = &KeyError{Reason: BadKey, Text: "the request carries no usable key", Cause: err}
 	}
 	return g.Refuse(ctx, err)
 }
 
-func (g *Guard) refuse(ctx context.Context, r Request, err error) *Verdict {
+func (g *Guard) refuse(ctx context.Context, r Request, err error) *Rejection {
 	v := classify(ctx, err)
 	if g.Replay > 0 {
 		v.compare(r.Fingerprint)
@@ -109,20 +109,20 @@ func (g *Guard) refuse(ctx context.Context, r Request, err error) *Verdict {
 	return g.tell(ctx, v)
 }
 
-// tell adds to a Verdict when to come again. A holder's TTL only bounds the advice, for a lease of 30 s says nothing about a
+// tell adds to a Rejection when to come again. A holder's TTL only bounds the advice, for a lease of 30 s says nothing about a
 // handler of 200 ms; what is left of a cooldown, or of a quarantine, is exact. Where answers are kept there is none on what
 // is completed: it would be done a second time.
-func (g *Guard) tell(ctx context.Context, v *Verdict) *Verdict {
+func (g *Guard) tell(ctx context.Context, v *Rejection) *Rejection {
 	usual := g.RetryAfter
 	if usual <= 0 {
 		usual = time.Second
 	}
 	switch {
-	case v.Row == Completed && g.Replay > 0:
+	case v.Reason == Completed && g.Replay > 0:
 		v.RetryAfter = 0
-	case v.Row == Busy && v.RetryAfter > 0:
+	case v.Reason == Busy && v.RetryAfter > 0:
 		v.RetryAfter = min(v.RetryAfter, usual)
-	case v.RetryAfter <= 0 && v.Row.passing():
+	case v.RetryAfter <= 0 && v.Reason.passing():
 		v.RetryAfter = usual
 	}
 	v.log(ctx)

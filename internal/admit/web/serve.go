@@ -41,35 +41,35 @@ type Exchange interface {
 	Route() string
 	// Handle runs the handler on r, with what it writes going through o. It returns what went wrong in the words of the
 	// framework, and whether the request has succeeded all the same. Afterwards the framework's request is the outer one again.
-	Handle(o *Outcome, r *http.Request) (success bool, err error)
+	Handle(o *Recorder, r *http.Request) (success bool, err error)
 }
 
-// Serve runs the handler of x under the lock. A Verdict is what is still to be answered: see Replay and httplock.RefusalOf.
-func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *admit.Verdict {
+// Serve runs the handler of x under the lock. A Rejection is what is still to be answered: see Replay and httplock.RefusalOf.
+func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *admit.Rejection {
 	request, err := s.request(r, x)
 	if err != nil {
 		return s.RefuseKey(r.Context(), err)
 	}
-	visit, verdict := s.Enter(r.Context(), request)
-	if verdict != nil {
-		return verdict
+	admission, rejection := s.Enter(r.Context(), request)
+	if rejection != nil {
+		return rejection
 	}
 	o := s.watch(w, r)
 	success := false // a panic leaves it so, and passes
-	defer func() { visit.Leave(success, o.answer()) }()
-	inner, done := under(visit.Context(), o, r)
+	defer func() { admission.Leave(success, o.answer()) }()
+	inner, done := under(admission.Context(), o, r)
 	defer done()
 	success, err = x.Handle(o, inner)
 	if !o.Answered() {
-		if ended := visit.Context().Err(); ended != nil && (err == nil || errors.Is(err, ended)) { // the handler has broken off
+		if ended := admission.Context().Err(); ended != nil && (err == nil || errors.Is(err, ended)) { // the handler has broken off
 			success, err = false, ended
 		}
 		if !o.refused.Load() { // else nothing has run under this lock
-			verdict = visit.Lost(err)
+			rejection = admission.Lost(err)
 		}
 	}
-	success = success && verdict == nil && !o.hijacked && (!o.refused.Load() || Succeeded(o.status))
-	return verdict
+	success = success && rejection == nil && !o.hijacked && (!o.refused.Load() || Succeeded(o.status))
+	return rejection
 }
 
 func (s *Settings) request(r *http.Request, x Exchange) (request admit.Request, err error) {

@@ -125,7 +125,7 @@ func TestBodyErrors(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		body io.Reader
-		row  admit.Row
+		row  admit.Reason
 	}{
 		{"broken", io.MultiReader(strings.NewReader("a"), errReader{broken}), admit.BadKey},
 		{"a cap further out", http.MaxBytesReader(nil, io.NopCloser(strings.NewReader("abc")), 2), admit.TooLarge},
@@ -133,7 +133,7 @@ func TestBodyErrors(t *testing.T) {
 		r := httptest.NewRequest(http.MethodPost, "/", c.body)
 		_, err := Body(r)
 		var key *admit.KeyError
-		if !errors.As(err, &key) || key.Row != c.row {
+		if !errors.As(err, &key) || key.Reason != c.row {
 			t.Errorf("%s: %v, want row %v", c.name, err, c.row)
 		}
 	}
@@ -266,7 +266,7 @@ func TestPowers(t *testing.T) {
 	}
 }
 
-func TestOutcome(t *testing.T) {
+func TestRecorder(t *testing.T) {
 	for _, c := range []struct {
 		name     string
 		act      func(w http.ResponseWriter)

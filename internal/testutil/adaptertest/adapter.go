@@ -70,8 +70,8 @@ type Call func(ctx context.Context, op, id string) Answer
 
 // Answer is what the client gets.
 type Answer struct {
-	// Row is why the call was turned away; 0 when the handler has run.
-	Row admit.Row
+	// Reason is why the call was turned away; 0 when the handler has run.
+	Reason admit.Reason
 	// Failed: the handler has run and failed.
 	Failed bool
 	// Text is that of a success. Each run of a handler has another.
@@ -84,4 +84,4 @@ type Answer struct {
 	Err error
 }
 
-func (a Answer) handled() bool { return a.Row == 0 && !a.Failed && a.Err == nil }
+func (a Answer) handled() bool { return a.Reason == 0 && !a.Failed && a.Err == nil }

@@ -61,7 +61,7 @@ func oneOfFifty(t *testing.T, a Adapter) {
 			switch answer := call(t.Context(), "pay", "42"); {
 			case answer.handled():
 				handled.Add(1)
-			case answer.Row == admit.Busy:
+			case answer.Reason == admit.Busy:
 				busy.Add(1)
 			default:
 				t.Errorf("answer: %+v", answer)
@@ -92,7 +92,7 @@ func sideBySide(t *testing.T, a Adapter) {
 		})
 	}
 	eventually(t, "both to run", func() bool { return runs.Load() == 2 })
-	if answer := call(t.Context(), "cancel", "1"); answer.Row != admit.Busy {
+	if answer := call(t.Context(), "cancel", "1"); answer.Reason != admit.Busy {
 		t.Errorf("another operation on order 1: %+v, want busy", answer)
 	}
 	gate.open()
@@ -140,7 +140,7 @@ func hangUp(t *testing.T, a Adapter) {
 	wait(t, running)
 	cancel()
 	wait(t, gone)
-	if answer := call(t.Context(), "pay", "42"); answer.Row != admit.Busy {
+	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Busy {
 		t.Errorf("while the handler runs: %+v, want busy", answer)
 	}
 	close(finish)
@@ -199,7 +199,7 @@ func cooldown(t *testing.T, a Adapter) {
 		t.Fatalf("first: %+v", answer)
 	}
 	answer := call(t.Context(), "pay", "42")
-	if answer.Row != admit.Completed || answer.RetryAfter <= 50*time.Second || answer.RetryAfter > time.Minute {
+	if answer.Reason != admit.Completed || answer.RetryAfter <= 50*time.Second || answer.RetryAfter > time.Minute {
 		t.Errorf("second: %+v, want completed, and what is left of a minute", answer)
 	}
 	if answer := call(t.Context(), "pay", "43"); !answer.handled() {
@@ -211,7 +211,7 @@ func backendDown(t *testing.T, a Adapter) {
 	for _, err := range []error{core.ErrUnavailable, core.ErrClosed, core.ErrTooManyWaiters,
 		fmt.Errorf("%w: %w", core.ErrUnavailable, context.DeadlineExceeded)} {
 		call := a.Serve(t, Service{Options: Options{Locker: refusing(err)}, Handle: succeed})
-		if answer := call(t.Context(), "pay", "42"); answer.Row != admit.Unavailable {
+		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Unavailable {
 			t.Errorf("%v: %+v, want unavailable", err, answer)
 		}
 	}
@@ -220,7 +220,7 @@ func backendDown(t *testing.T, a Adapter) {
 func lockErrors(t *testing.T, a Adapter) {
 	for _, err := range []error{core.ErrConflict, core.ErrInvalidOption, core.ErrDenied, errors.New("of a Locker's own")} {
 		call := a.Serve(t, Service{Options: Options{Locker: refusing(err)}, Handle: succeed})
-		if answer := call(t.Context(), "pay", "42"); answer.Row != admit.Misuse {
+		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Misuse {
 			t.Errorf("%v: %+v, want misuse", err, answer)
 		}
 	}
@@ -261,7 +261,7 @@ func serverDeadline(t *testing.T, a Adapter) {
 	holder := hold(t, locks, "order:42")
 	answer := call(t.Context(), "pay", "42")
 	// On the wire a deadline may look like any other reason to come again later.
-	if answer.Row != admit.Deadline && (answer.Row != admit.Unavailable || answer.RetryAfter != time.Second) {
+	if answer.Reason != admit.Deadline && (answer.Reason != admit.Unavailable || answer.RetryAfter != time.Second) {
 		t.Errorf("%+v, want the deadline's row", answer)
 	}
 	release(t, holder)
@@ -280,7 +280,7 @@ func cooldownPerRoute(t *testing.T, a Adapter) {
 			t.Errorf("cancel after pay, per route %v: %+v", perRoute, answer)
 		}
 		for _, op := range []string{"pay", "cancel"} {
-			if answer := call(t.Context(), op, order); answer.Row != admit.Completed {
+			if answer := call(t.Context(), op, order); answer.Reason != admit.Completed {
 				t.Errorf("%s again, per route %v: %+v, want completed", op, perRoute, answer)
 			}
 		}
@@ -297,16 +297,16 @@ func cooldownAndLock(t *testing.T, a Adapter) {
 	}})
 	for _, c := range []struct {
 		op     string
-		others map[string]admit.Row // while it runs
+		others map[string]admit.Reason // while it runs
 	}{
-		{"pay", map[string]admit.Row{"pay": admit.Busy, "cancel": admit.Busy}},
-		{"cancel", map[string]admit.Row{"pay": admit.Completed, "cancel": admit.Busy}},
+		{"pay", map[string]admit.Reason{"pay": admit.Busy, "cancel": admit.Busy}},
+		{"cancel", map[string]admit.Reason{"pay": admit.Completed, "cancel": admit.Busy}},
 	} {
 		first := make(chan Answer, 1)
 		go func() { first <- call(t.Context(), c.op, "42") }()
 		wait(t, running)
 		for op, want := range c.others {
-			if answer := call(t.Context(), op, "42"); answer.Row != want {
+			if answer := call(t.Context(), op, "42"); answer.Reason != want {
 				t.Errorf("%s while %s runs: %+v, want %v", op, c.op, answer, want)
 			}
 		}
@@ -357,7 +357,7 @@ func leaseLost(t *testing.T, a Adapter) {
 
 // lost tells whether the client is to come again because a lock was lost.
 func (a Answer) lost(after time.Duration) bool {
-	return (a.Row == admit.Unavailable || a.Row == admit.LeaseLost) && a.RetryAfter == after
+	return (a.Reason == admit.Unavailable || a.Reason == admit.LeaseLost) && a.RetryAfter == after
 }
 
 // A handler may say itself that a lock has ended, its own or one that it has taken by hand.
@@ -387,12 +387,12 @@ func degraded(t *testing.T, a Adapter) {
 		call := a.Serve(t, Service{Options: Options{Locker: locks, RefuseDegraded: refuse}, Handle: succeed})
 		for range 2 { // the second finds a key that the first has freed
 			answer := call(t.Context(), "pay", "42")
-			if refuse && answer.Row != admit.Unavailable || !refuse && !answer.handled() {
+			if refuse && answer.Reason != admit.Unavailable || !refuse && !answer.handled() {
 				t.Errorf("refuse %v: %+v", refuse, answer)
 			}
 		}
 		holder := hold(t, locks, "order:42") // as another request that is about to be refused
-		if answer := call(t.Context(), "pay", "42"); refuse != (answer.Row == admit.Unavailable) {
+		if answer := call(t.Context(), "pay", "42"); refuse != (answer.Reason == admit.Unavailable) {
 			t.Errorf("refuse %v: a degraded lock is in the way: %+v", refuse, answer)
 		}
 		release(t, holder)
@@ -436,7 +436,7 @@ func defaultLocker(t *testing.T, a Adapter) {
 	defer core.SetDefault(before)
 	call := a.Serve(t, Service{Handle: succeed})
 	core.SetDefault(nil)
-	if answer := call(t.Context(), "pay", "42"); answer.Row != admit.Misuse {
+	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Misuse {
 		t.Errorf("without a locker: %+v, want misuse", answer)
 	}
 	core.SetDefault(a.locks(t))

@@ -291,11 +291,11 @@ func (r reply) answer() Answer {
 	if s, err := strconv.Atoi(r.header.Get("Retry-After")); err == nil {
 		a.RetryAfter = time.Duration(s) * time.Second
 	}
-	kinds := map[string]admit.Row{"Busy": admit.Busy, "Completed": admit.Completed, "Mismatch": admit.Mismatch, "Bad_key": admit.BadKey,
+	kinds := map[string]admit.Reason{"Busy": admit.Busy, "Completed": admit.Completed, "Mismatch": admit.Mismatch, "Bad_key": admit.BadKey,
 		"Too_large": admit.TooLarge, "Unavailable": admit.Unavailable, "Internal": admit.Misuse}
 	_, kind, _ := strings.Cut(r.problem().Type, "#hdr-")
-	a.Row = kinds[kind]
-	a.Failed = r.status >= http.StatusBadRequest && (a.Row == 0 || a.Row == admit.Misuse)
+	a.Reason = kinds[kind]
+	a.Failed = r.status >= http.StatusBadRequest && (a.Reason == 0 || a.Reason == admit.Misuse)
 	if r.status < http.StatusBadRequest {
 		a.Text = r.body
 	}

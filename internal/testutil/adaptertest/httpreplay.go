@@ -184,7 +184,7 @@ func brokenOff(t *testing.T, h HTTP, proto string) {
 		if first := post(); first.err == nil {
 			t.Errorf("%q is a whole answer: %+v", sent, first)
 		}
-		if again := post(); again.answer().Row != admit.Completed || runs.Load() != 1 {
+		if again := post(); again.answer().Reason != admit.Completed || runs.Load() != 1 {
 			t.Errorf("after %q: %+v in %d runs, want completed", sent, again, runs.Load())
 		}
 	}

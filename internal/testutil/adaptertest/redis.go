@@ -42,7 +42,7 @@ func RunHTTPOnRedis(t *testing.T, h HTTP) {
 			t.Fatalf("%+v", answer)
 		}
 		server.Kill()
-		if answer := call(t.Context(), "pay", "42"); answer.Row != admit.Unavailable || answer.RetryAfter != 3*time.Second {
+		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Unavailable || answer.RetryAfter != 3*time.Second {
 			t.Errorf("%+v, want unavailable", answer)
 		}
 	})

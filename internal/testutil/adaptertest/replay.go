@@ -79,7 +79,7 @@ func busyDuringTheFirst(t *testing.T, a Adapter) {
 	first := make(chan Answer, 1)
 	go func() { first <- call(t.Context(), "pay", "42") }()
 	wait(t, running)
-	if answer := call(t.Context(), "pay", "42"); answer.Row != admit.Busy || answer.RetryAfter != time.Second {
+	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Busy || answer.RetryAfter != time.Second {
 		t.Errorf("meanwhile: %+v, want busy", answer)
 	}
 	close(finish)
@@ -102,7 +102,7 @@ func anotherRequest(t *testing.T, a Adapter) {
 	go func() { first <- call(t.Context(), "pay", "42") }()
 	wait(t, running)
 	wantMismatch := func(when string) {
-		if answer := call(t.Context(), "cancel", "42"); answer.Row != admit.Mismatch || answer.RetryAfter != 0 {
+		if answer := call(t.Context(), "cancel", "42"); answer.Reason != admit.Mismatch || answer.RetryAfter != 0 {
 			t.Errorf("%s the first: %+v, want a mismatch", when, answer)
 		}
 	}
@@ -226,7 +226,7 @@ func tooLarge(t *testing.T, a Adapter) {
 	if answer := call(t.Context(), "pay", "42"); !answer.handled() || answer.Text != "run 1" {
 		t.Errorf("the first has its answer: %+v", answer)
 	}
-	if answer := call(t.Context(), "pay", "42"); answer.Row != admit.Completed || answer.RetryAfter != 0 {
+	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Completed || answer.RetryAfter != 0 {
 		t.Errorf("%+v, want completed, and no advice to come again", answer)
 	}
 }
@@ -245,7 +245,7 @@ func lostAndKept(t *testing.T, a Adapter) {
 		if first := call(t.Context(), "pay", order); !first.handled() {
 			t.Errorf("an answer did not stand: %+v", first)
 		}
-		if again := call(t.Context(), "pay", order); most == 0 && !again.Replayed || most > 0 && again.Row != admit.Completed {
+		if again := call(t.Context(), "pay", order); most == 0 && !again.Replayed || most > 0 && again.Reason != admit.Completed {
 			t.Errorf("order %s: %+v", order, again)
 		}
 	}

@@ -10,21 +10,21 @@ import (
 	"sync/atomic"
 )
 
-// Outcome is the answer of a handler as it is written, on its way to the client. Nothing of it is changed or held back.
-type Outcome struct {
+// Recorder is the answer of a handler as it is written, on its way to the client. Nothing of it is changed or held back.
+type Recorder struct {
 	http.ResponseWriter
 	writer   http.ResponseWriter // see Writer
 	status   int                 // the final one; 0 while there is none
 	hijacked bool
 	refused  atomic.Bool // by a lock further in: no success, unless an error handler has answered with one
 	detached bool        // the handler does not hear that its client has gone
-	outer    *Outcome    // that of the lock around this one; nil: there is none
+	outer    *Recorder   // that of the lock around this one; nil: there is none
 	kept     *kept       // for those who ask again; nil when nobody is to have it
 }
 
-func (s *Settings) watch(w http.ResponseWriter, r *http.Request) *Outcome {
+func (s *Settings) watch(w http.ResponseWriter, r *http.Request) *Recorder {
 	o := Watch(w)
-	o.outer, _ = r.Context().Value(outcomeKey{}).(*Outcome)
+	o.outer, _ = r.Context().Value(recorderKey{}).(*Recorder)
 	o.detached = s.Detached || s.Replay > 0
 	if s.Replay > 0 {
 		o.kept = &kept{before: w.Header().Clone(), room: s.MaxReplay, head: r.Method == http.MethodHead}
@@ -33,7 +33,7 @@ func (s *Settings) watch(w http.ResponseWriter, r *http.Request) *Outcome {
 }
 
 // Status is the status of the answer: 200 when the handler has written nothing, for that is what the server then says.
-func (o *Outcome) Status() int {
+func (o *Recorder) Status() int {
 	if o.status == 0 {
 		return http.StatusOK
 	}
@@ -41,28 +41,28 @@ func (o *Outcome) Status() int {
 }
 
 // Answered tells whether an answer was begun.
-func (o *Outcome) Answered() bool { return o.hijacked || o.status != 0 }
+func (o *Recorder) Answered() bool { return o.hijacked || o.status != 0 }
 
 // refuse tells the locks under which ctx runs that one within them refuses the request.
 func refuse(ctx context.Context) {
-	o, _ := ctx.Value(outcomeKey{}).(*Outcome)
+	o, _ := ctx.Value(recorderKey{}).(*Recorder)
 	for ; o != nil; o = o.outer {
 		o.refused.Store(true)
 	}
 }
 
-// outcomeKey is where a request's context has the Outcome of the innermost lock. The writer would not do, for others may wrap it.
-type outcomeKey struct{}
+// recorderKey is where a request's context has the Recorder of the innermost lock. The writer would not do, for others may wrap it.
+type recorderKey struct{}
 
 // Unfinished says that somebody further out writes the body of an answer that has none yet: so it cannot be kept.
-func (o *Outcome) Unfinished() {
+func (o *Recorder) Unfinished() {
 	if o.kept != nil && len(o.kept.body) == 0 {
 		o.kept = nil
 	}
 }
 
 // answer is what is kept of a success; nil: it cannot be given again.
-func (o *Outcome) answer() []byte {
+func (o *Recorder) answer() []byte {
 	if o.kept == nil {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (o *Outcome) answer() []byte {
 }
 
 // Begin notes the status and the headers, when they are sent. An informational status is followed by another.
-func (o *Outcome) Begin(status int) {
+func (o *Recorder) Begin(status int) {
 	if o.status != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
 		return
 	}
@@ -82,19 +82,19 @@ func (o *Outcome) Begin(status int) {
 }
 
 // WriteHeader sends a status.
-func (o *Outcome) WriteHeader(status int) {
+func (o *Recorder) WriteHeader(status int) {
 	o.Begin(status)
 	o.ResponseWriter.WriteHeader(status)
 }
 
-func (o *Outcome) Write(b []byte) (int, error) {
+func (o *Recorder) Write(b []byte) (int, error) {
 	o.Begin(http.StatusOK)
 	n, err := o.ResponseWriter.Write(b)
 	return o.wrote(b, n, err)
 }
 
 // wrote notes what a handler has written. A detached one hears of its own mistakes only, not of the client's end.
-func (o *Outcome) wrote(b []byte, n int, err error) (int, error) {
+func (o *Recorder) wrote(b []byte, n int, err error) (int, error) {
 	n = min(n, len(b)) // echo v4's Gzip counts what it has held back, too
 	if o.detached && err != nil && !errors.Is(err, http.ErrBodyNotAllowed) && !errors.Is(err, http.ErrContentLength) {
 		n, err = len(b), nil
@@ -106,7 +106,7 @@ func (o *Outcome) wrote(b []byte, n int, err error) (int, error) {
 }
 
 // WriteString saves a copy where the writer within does.
-func (o *Outcome) WriteString(s string) (int, error) {
+func (o *Recorder) WriteString(s string) (int, error) {
 	if o.detached {
 		return o.Write([]byte(s))
 	}
@@ -115,7 +115,7 @@ func (o *Outcome) WriteString(s string) (int, error) {
 }
 
 // ReadFrom lets the server send a file by the kernel's means, where the writer within does.
-func (o *Outcome) ReadFrom(source io.Reader) (int64, error) {
+func (o *Recorder) ReadFrom(source io.Reader) (int64, error) {
 	if w, ok := o.ResponseWriter.(io.ReaderFrom); ok && !o.detached {
 		o.Begin(http.StatusOK)
 		return w.ReadFrom(source)
@@ -124,7 +124,7 @@ func (o *Outcome) ReadFrom(source io.Reader) (int64, error) {
 }
 
 // FlushError is what http.ResponseController looks for first: it finds a power also in what w wraps.
-func (o *Outcome) FlushError() error {
+func (o *Recorder) FlushError() error {
 	if !can[http.Flusher](o.ResponseWriter) && !can[interface{ FlushError() error }](o.ResponseWriter) {
 		return http.ErrNotSupported
 	}
@@ -139,7 +139,7 @@ func (o *Outcome) FlushError() error {
 	return err
 }
 
-func (o *Outcome) hijack() (net.Conn, *bufio.ReadWriter, error) {
+func (o *Recorder) hijack() (net.Conn, *bufio.ReadWriter, error) {
 	conn, rw, err := http.NewResponseController(o.ResponseWriter).Hijack()
 	if err == nil {
 		o.hijacked = true

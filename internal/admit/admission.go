@@ -12,8 +12,8 @@ import (
 	"github.com/latchkit/latchkit/internal/stack"
 )
 
-// Visit is a request that was admitted, from Enter to Leave.
-type Visit struct {
+// Admission is a request that was admitted, from Enter to Leave.
+type Admission struct {
 	guard  *Guard
 	outer  context.Context // the request's
 	ctx    context.Context
@@ -22,12 +22,12 @@ type Visit struct {
 }
 
 // Context is the one to handle the request under: that of the resource's lease, or the request's where no lock was needed.
-func (v *Visit) Context() context.Context { return v.ctx }
+func (v *Admission) Context() context.Context { return v.ctx }
 
-// detach has the visit last when its caller goes, but not beyond the request's own deadline. Until stay is called it ends with
+// detach has the admission last when its caller goes, but not beyond the request's own deadline. Until stay is called it ends with
 // the request, for nobody is to wait for a lock in his name; stay returns false when he has gone before. Afterwards it ends
 // when a lock further out is lost while he is there.
-func (v *Visit) detach() (stay func() bool) {
+func (v *Admission) detach() (stay func() bool) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(v.outer))
 	v.ctx, v.end = ctx, func() { cancel(nil) }
 	if deadline, ok := v.outer.Deadline(); ok {
@@ -45,7 +45,7 @@ func (v *Visit) detach() (stay func() bool) {
 	}
 }
 
-func (v *Visit) take(i int, key, fingerprint string) error {
+func (v *Admission) take(i int, key, fingerprint string) error {
 	if err := checkKey(key); err != nil { // with the operation, which may be the caller's path
 		return err
 	}
@@ -84,13 +84,13 @@ func isAway(locker core.Locker) bool {
 
 var errDegraded = fmt.Errorf("%w: a lock without its store is refused here", core.ErrUnavailable)
 
-// Lost is the Verdict on a handler that ended with err because a lease had ended under it: the answer is then "come again". It
+// Lost is the Rejection on a handler that ended with err because a lease had ended under it: the answer is then "come again". It
 // is nil for any other error.
-func (v *Visit) Lost(err error) *Verdict {
+func (v *Admission) Lost(err error) *Rejection {
 	if err = Loss(v.ctx, err); err == nil {
 		return nil
 	}
-	return v.guard.tell(v.outer, &Verdict{Row: LeaseLost, Err: err})
+	return v.guard.tell(v.outer, &Rejection{Reason: LeaseLost, Err: err})
 }
 
 // Loss returns err, with what has ended ctx, if a handler returns it under ctx because a lease has ended: its own, or one that it
@@ -110,11 +110,11 @@ func isLoss(err error) bool { return isAny(err, core.ErrLost, core.ErrMaxHold, c
 // patience is how long an answer waits until it is stored for those who ask again.
 const patience = 100 * time.Millisecond
 
-// Leave ends the visit. After a success the first key is kept, for the Cooldown or with the answer; a nil answer is one that
+// Leave ends the admission. After a success the first key is kept, for the Cooldown or with the answer; a nil answer is one that
 // cannot be given again. All else is free.
 //
 // It works when the caller has gone. What can go wrong here concerns the keys only: the handler has run, and its answer stands.
-func (v *Visit) Leave(success bool, answer []byte) {
+func (v *Admission) Leave(success bool, answer []byte) {
 	if v.end != nil {
 		defer v.end()
 	}
@@ -136,7 +136,7 @@ func (v *Visit) Leave(success bool, answer []byte) {
 	}
 }
 
-func (v *Visit) leave(success bool, answer []byte, keep time.Duration) {
+func (v *Admission) leave(success bool, answer []byte, keep time.Duration) {
 	for i := len(v.leases) - 1; i >= 0; i-- { // who waits for the first needs the others next
 		if i == 0 && success && keep > 0 {
 			_ = v.leases[i].Complete(v.outer, answer, keep)

@@ -11,11 +11,11 @@ import (
 // under returns the request as its handler gets it: under the context of its locks, and, where the server sets no ReadTimeout,
 // with a body that a client cannot send for as long as it likes. A negative ReadTimeout means that it may. done is to be called when the
 // handler has returned.
-func under(ctx context.Context, o *Outcome, r *http.Request) (inner *http.Request, done func()) {
+func under(ctx context.Context, o *Recorder, r *http.Request) (inner *http.Request, done func()) {
 	if ctx == r.Context() {
 		return r, func() {} // no lock was needed
 	}
-	inner, done = r.WithContext(context.WithValue(ctx, outcomeKey{}, o)), func() {}
+	inner, done = r.WithContext(context.WithValue(ctx, recorderKey{}, o)), func() {}
 	server, ok := r.Context().Value(http.ServerContextKey).(*http.Server)
 	if given(r) == nil && r.Body != nil && r.Body != http.NoBody && ok && server.ReadTimeout == 0 {
 		body := &hurried{ReadCloser: r.Body, connection: http.NewResponseController(o.ResponseWriter), credit: patience}

@@ -96,8 +96,8 @@ func (k *kept) bytes() []byte {
 
 // Replay answers a repetition as the first request was answered. It returns false, and writes nothing, where no such answer is
 // kept: then the request is refused.
-func Replay(ctx context.Context, w http.ResponseWriter, v *admit.Verdict) bool {
-	head, body, _ := bytes.Cut(v.Kept, []byte("\r\n\r\n"))
+func Replay(ctx context.Context, w http.ResponseWriter, v *admit.Rejection) bool {
+	head, body, _ := bytes.Cut(v.Stored, []byte("\r\n\r\n"))
 	lines := strings.Split(string(head), "\r\n")
 	status := 0
 	if n, _ := fmt.Sscanf(lines[0], "HTTP %d", &status); n == 0 {

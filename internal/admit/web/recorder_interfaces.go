@@ -10,30 +10,30 @@ import (
 // the one within can, since handlers and websocket libraries choose another way without. What is left they can have in
 // any case: a push may be refused by its contract, ReadFrom falls back to copying, and a channel may never tell.
 
-// Watch returns an Outcome on its way to w.
-func Watch(w http.ResponseWriter) *Outcome {
+// Watch returns a Recorder on its way to w.
+func Watch(w http.ResponseWriter) *Recorder {
 	_, flushes := w.(http.Flusher)
 	hijacks := can[http.Hijacker](w)
-	var o *Outcome
+	var o *Recorder
 	switch {
 	case flushes && hijacks:
 		p := new(flushesAndHijacks)
-		o, p.writer = &p.Outcome, p
+		o, p.writer = &p.Recorder, p
 	case flushes:
 		p := new(flusher)
-		o, p.writer = &p.Outcome, p
+		o, p.writer = &p.Recorder, p
 	case hijacks:
 		p := new(hijacker)
-		o, p.writer = &p.Outcome, p
+		o, p.writer = &p.Recorder, p
 	default:
-		o = new(Outcome)
+		o = new(Recorder)
 		o.writer = o
 	}
 	o.ResponseWriter = w
 	return o
 }
 
-// can tells whether w has a power, or a writer that it wraps: http.ResponseController would find it there, past the Outcome.
+// can tells whether w has a power, or a writer that it wraps: http.ResponseController would find it there, past the Recorder.
 func can[Power any](w http.ResponseWriter) bool {
 	_, ok := find[Power](w)
 	return ok
@@ -53,13 +53,13 @@ func find[Power any](w http.ResponseWriter) (power Power, ok bool) {
 }
 
 // Writer is the one to hand on. It keeps the powers of the one within.
-func (o *Outcome) Writer() http.ResponseWriter { return o.writer }
+func (o *Recorder) Writer() http.ResponseWriter { return o.writer }
 
-type flusher struct{ Outcome }
+type flusher struct{ Recorder }
 
 func (p *flusher) Flush() { _ = p.FlushError() }
 
-type hijacker struct{ Outcome }
+type hijacker struct{ Recorder }
 
 func (p *hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) { return p.hijack() }
 
@@ -68,7 +68,7 @@ type flushesAndHijacks struct{ flusher }
 func (p *flushesAndHijacks) Hijack() (net.Conn, *bufio.ReadWriter, error) { return p.hijack() }
 
 // Push says http.ErrNotSupported where the writer within cannot.
-func (o *Outcome) Push(target string, opts *http.PushOptions) error {
+func (o *Recorder) Push(target string, opts *http.PushOptions) error {
 	if p, ok := o.ResponseWriter.(http.Pusher); ok {
 		return p.Push(target, opts)
 	}
@@ -76,7 +76,7 @@ func (o *Outcome) Push(target string, opts *http.PushOptions) error {
 }
 
 // CloseNotify is http.CloseNotifier's: deprecated, and in use all the same, by gin's Stream for one.
-func (o *Outcome) CloseNotify() <-chan bool {
+func (o *Recorder) CloseNotify() <-chan bool {
 	if n, ok := o.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok && !o.detached {
 		return n.CloseNotify()
 	}
@@ -84,4 +84,4 @@ func (o *Outcome) CloseNotify() <-chan bool {
 }
 
 // Unwrap is for http.ResponseController, which finds deadlines and full duplex through it.
-func (o *Outcome) Unwrap() http.ResponseWriter { return o.ResponseWriter }
+func (o *Recorder) Unwrap() http.ResponseWriter { return o.ResponseWriter }
