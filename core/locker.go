@@ -28,15 +28,15 @@ func (f LockerFunc) Acquire(ctx context.Context, key string, opts ...Option) (*L
 // returned, for then somebody else may have run meanwhile. A release that could not reach the backend is no error
 // of Do: fn has run, and the key goes with the next attempt of the engine or with its TTL.
 func Do(ctx context.Context, l Locker, key string, fn func(ctx context.Context) error, opts ...Option) error {
-	lease, err := given(l).Acquire(ctx, key, opts...)
+	lease, err := orNoLocker(l).Acquire(ctx, key, opts...)
 	if err != nil {
 		return err
 	}
-	return lease.do(ctx, fn)
+	return lease.runAndRelease(ctx, fn)
 }
 
-// do runs fn under the lease and then releases it, unless fn has.
-func (l *Lease) do(ctx context.Context, fn func(ctx context.Context) error) (err error) {
+// runAndRelease runs fn under the lease and then releases it, unless fn has.
+func (l *Lease) runAndRelease(ctx context.Context, fn func(ctx context.Context) error) (err error) {
 	if l == nil {
 		return fn(ctx) // no lock is needed
 	}
@@ -70,8 +70,8 @@ func Default() Locker {
 	return nil
 }
 
-// given returns l, or one that says that there is none.
-func given(l Locker) Locker {
+// orNoLocker returns l, or a Locker that fails with ErrNoLocker if l is nil.
+func orNoLocker(l Locker) Locker {
 	if l != nil {
 		return l
 	}

@@ -35,7 +35,7 @@ func AcquireAll(ctx context.Context, l Locker, keys []string, opts ...Option) (*
 	opts = append(slices.Clip(opts), waitUntil(time.Now()))
 	for _, key := range keys {
 		// Each lease's context is a child of the one before: so the last ends with any of them.
-		lease, err := given(l).Acquire(m.ctx, key, opts...)
+		lease, err := orNoLocker(l).Acquire(m.ctx, key, opts...)
 		if err != nil {
 			if cause := context.Cause(m.ctx); errors.Is(cause, ErrLost) {
 				err = fmt.Errorf("latchkit: acquire %s: an earlier one of its keys was lost: %w", driver.Quote(key), cause)

@@ -32,7 +32,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 	if what := unwritable(reflect.TypeFor[T](), nil); what != "" {
 		return value, fmt.Errorf("%w: Once of a %v: JSON cannot carry %s", ErrInvalidOption, reflect.TypeFor[T](), what)
 	}
-	lease, err := given(l).Acquire(ctx, key, opts...)
+	lease, err := orNoLocker(l).Acquire(ctx, key, opts...)
 	if busy := (*NotAcquiredError)(nil); errors.As(err, &busy) && busy.Completed && busy.Result != nil {
 		if err := json.Unmarshal(busy.Result, &value); err != nil {
 			return value, fmt.Errorf("latchkit: once %s: what was kept is no %T: %w", driver.Quote(key), value, err)
@@ -42,7 +42,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 	if err != nil {
 		return value, err
 	}
-	err = lease.do(ctx, func(work context.Context) error {
+	err = lease.runAndRelease(ctx, func(work context.Context) error {
 		made, err := fn(work)
 		if err != nil {
 			value = made

@@ -28,7 +28,7 @@ type edit struct{ file, old, new string }
 var mutants = []mutant{
 	{
 		"a waiter sleeps for seconds beside a free key, because another of its process has just given up",
-		[]edit{{"core/line.go", "\tl.listens, l.stop = false, nil\n", "\tl.stop = nil\n"}},
+		[]edit{{"core/keystate.go", "\tl.listens, l.stop = false, nil\n", "\tl.stop = nil\n"}},
 	},
 	{
 		"each Extend postpones renewal, until the lease is lost",
@@ -52,7 +52,7 @@ var mutants = []mutant{
 	},
 	{
 		"a waiter that is called, and leaves, calls nobody else",
-		[]edit{{"core/line.go", "\t} else if first || c.Kind == Limited && c.wait > 0 {", "\t} else if first && err == nil {"}},
+		[]edit{{"core/keystate.go", "\t} else if first || c.Kind == Limited && c.wait > 0 {", "\t} else if first && err == nil {"}},
 	},
 	{
 		"after a wait was cancelled a key that nobody has is busy for a whole TTL",
@@ -83,7 +83,7 @@ var mutants = []mutant{
 	},
 	{
 		"readers are kept out of a free key by a writer whose turn it is, and who does not know it",
-		[]edit{{"core/line.go", "l.listens && l.first() == c", "l.listens"}},
+		[]edit{{"core/keystate.go", "l.listens && l.first() == c", "l.listens"}},
 	},
 	{
 		"who may not wait asks without a pause until what others have left behind is cleared away",
