@@ -177,3 +177,14 @@ func ExampleOwnerTokens() {
 	fmt.Println(core.OwnerTokens().Forged - before.Forged)
 	// Output: 1
 }
+
+func ExampleLease_Kind() {
+	ctx := context.Background()
+	locks, _ := core.New(core.Local())
+	defer locks.Close(ctx)
+
+	lease, _ := locks.Acquire(ctx, "catalog", core.WithShared())
+	defer lease.Release(ctx)
+	fmt.Println(lease.Kind())
+	// Output: shared
+}

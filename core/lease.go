@@ -37,6 +37,15 @@ func (l *Lease) Key() string {
 	return l.hold.Key.Name
 }
 
+// Kind returns the lock mode in which the key is held. A reentrant lease reports the mode of the
+// lease that it re-entered. A nil Lease reports [Exclusive].
+func (l *Lease) Kind() Kind {
+	if l == nil || l.hold == nil {
+		return Exclusive
+	}
+	return l.hold.Kind
+}
+
 // Owner returns the owner token: 32 hexadecimal digits. It is what the backend checks before it frees or extends,
 // so it is a secret; keep it out of logs.
 func (l *Lease) Owner() string {
