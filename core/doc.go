@@ -34,9 +34,12 @@
 // # What is not
 //
 // A process that stands still (a pause of the garbage collector or of the machine) learns that its lease has ended only
-// when it runs again, and may have a write on its way by then. No lock can prevent that; a store that refuses old
-// fencing tokens can. A single Redis that fails over to a replica which has not got the lock yet lets a second holder
-// in; [RedLock] and [WithReplicas] narrow that, fences catch it.
+// when it runs again, and may have a write on its way by then. No lock can prevent that; a database that refuses old
+// fencing tokens can, if every holder records its token before it reads. A single Redis that fails over to a replica which has
+// not got the lock yet lets a second holder in; [RedLock] and [WithReplicas] narrow that, fences catch it.
+//
+// Neither a lock nor a fencing token stops a retry from repeating work that was committed just before a crash. Only a unique
+// record in the work's own transaction does.
 //
 // # Errors
 //

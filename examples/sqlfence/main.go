@@ -45,7 +45,7 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 }
 
 // sellLate has A sell one piece and B sell four, of ten. A reads the stock, stands still until its lock has ended and B
-// has sold, and then writes what it had worked out before.
+// has read, and then writes what it had worked out before.
 func sellLate(ctx context.Context, out io.Writer, rdb *redis.Client, db *sql.DB, write writeFunc) error {
 	if _, err := db.ExecContext(ctx, `UPDATE stock SET pieces = 10, fence = 1 WHERE sku = 'lamp'`); err != nil {
 		return err
@@ -55,6 +55,9 @@ func sellLate(ctx context.Context, out io.Writer, rdb *redis.Client, db *sql.DB,
 		return err
 	}
 	defer a.close()
+	if err := recordToken(ctx, db, a.lease); err != nil {
+		return err
+	}
 	left, err := read(ctx, db)
 	if err != nil {
 		return err
@@ -69,18 +72,26 @@ func sellLate(ctx context.Context, out io.Writer, rdb *redis.Client, db *sql.DB,
 		return err
 	}
 	defer b.close()
-	if err := write(b.lease.Context(), db, b.lease, left-4); err != nil {
+	if err := recordToken(ctx, db, b.lease); err != nil {
 		return err
 	}
-	sold := 4
-	fmt.Fprintf(out, "  B takes the lock over, sells 4 and writes %d: done\n", left-4)
+	seen, err := read(ctx, db)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "  B takes the lock over and reads %d\n", seen)
 
-	// What A is to do under its context would end here. But A has looked at it a moment before it stood still.
+	// A checked its context just before the pause, so its write is already on its way.
+	sold := 4
 	err = write(ctx, db, a.lease, left-1)
 	fmt.Fprintf(out, "  A goes on, sells 1 and writes %d: %s\n", left-1, outcome(err))
 	if err == nil {
 		sold++
 	}
+	if err := write(ctx, db, b.lease, seen-4); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "  B sells 4 and writes %d: done\n", seen-4)
 	if left, err = read(ctx, db); err != nil {
 		return err
 	}

@@ -24,9 +24,9 @@ func expect(t *testing.T, addr string) {
 	blind, fenced, _ := strings.Cut(out.String(), "refuses an older fence")
 	for _, want := range []struct{ part, text string }{
 		{blind, "A goes on, sells 1 and writes 9: done"},
-		{blind, "5 are sold, and the table says 9 are left"},
-		{fenced, "B takes the lock over, sells 4 and writes 6: done"},
-		{fenced, "A goes on, sells 1 and writes 9: refused, a later holder has written"},
+		{blind, "5 are sold, and the table says 6 are left"},
+		{fenced, "B sells 4 and writes 6: done"},
+		{fenced, "A goes on, sells 1 and writes 9: refused, a later holder has recorded its token"},
 		{fenced, "4 are sold, and the table says 6 are left"},
 	} {
 		if !strings.Contains(want.part, want.text) {

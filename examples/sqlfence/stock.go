@@ -34,6 +34,12 @@ func read(ctx context.Context, db *sql.DB) (pieces int, err error) {
 	return pieces, err
 }
 
+// recordToken is what a holder does before it reads. From then on the row refuses earlier holders.
+func recordToken(ctx context.Context, db *sql.DB, lease *core.Lease) error {
+	_, err := db.ExecContext(ctx, `UPDATE stock SET fence = ?1 WHERE sku = 'lamp' AND fence <= ?1`, lease.Fence())
+	return err
+}
+
 // writeFunc writes the stock on behalf of the holder of lease.
 type writeFunc func(ctx context.Context, db *sql.DB, lease *core.Lease, pieces int) error
 
@@ -42,7 +48,7 @@ func writeBlindly(ctx context.Context, db *sql.DB, _ *core.Lease, pieces int) er
 	return err
 }
 
-var errOlderFence = errors.New("a later holder has written")
+var errOlderFence = errors.New("a later holder has recorded its token")
 
 // writeFenced compares and writes in one statement. In Postgres it is the same, with $1 and $2.
 func writeFenced(ctx context.Context, db *sql.DB, lease *core.Lease, pieces int) error {

@@ -64,9 +64,9 @@ func payment() int {
 				if err != nil {
 					t.Fatal(err)
 				}
-				way, want := byHand, "done: paid\nlost: open\nlost: open\nfailed\n"
+				way, want := byHand, "done: paid\nlost: open\nlost: open\nfailed\nfailed\n"
 				if strings.Contains(b.text, "func payOrder") {
-					way, want = handler, "204 paid\n503 open\n503 open\n500\n"
+					way, want = handler, "204 paid\n503 open\n503 open\n404\n500\n"
 				}
 				out, err := exec.CommandContext(t.Context(), build(t, "payment-"+strings.NewReplacer("/", "-", ".", "-").Replace(b.page), map[string]string{
 					"shown.go": strings.Replace(text, "package p", "package main", 1), "main.go": string(main), "payment.go": way,

@@ -14,7 +14,7 @@ import (
 )
 
 // main pays order 42 by what the documentation shows, and prints how that ends and what the table says then: as it should be, after
-// a later holder has written, while Redis is away, and without a table.
+// a later holder has written, while Redis is away, without the order, and without a table.
 func main() {
 	ctx = context.Background()
 	db, _ = sql.Open("sqlite", ":memory:")
@@ -32,6 +32,9 @@ func main() {
 		_ = db.QueryRow(`SELECT state FROM orders`).Scan(&state)
 		fmt.Println(outcome, state)
 	}
+	locks, _ = core.New(core.Local())
+	do(`DELETE FROM orders`)
+	fmt.Println(payment())
 	do(`DROP TABLE orders`)
 	fmt.Println(payment())
 }
