@@ -11,25 +11,25 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// One of all machines makes the report, and all have it for a day.
+// One instance builds the report, and all instances get the stored result for a day.
 func ExampleOnce() {
 	ctx := context.Background()
 	locks := newLocal()
 	for range 3 {
 		report, err := core.Once(ctx, locks, "report:2026-12-17", 24*time.Hour, func(context.Context) (string, error) {
-			fmt.Println("making it")
+			fmt.Println("building it")
 			return "42 orders", nil
 		})
 		fmt.Println(report, err)
 	}
 	// Output:
-	// making it
+	// building it
 	// 42 orders <nil>
 	// 42 orders <nil>
 	// 42 orders <nil>
 }
 
-// Whoever is kept out learns whether it is for the same work.
+// A caller that is refused learns whether the holder is doing the same work.
 func ExampleWithFingerprint() {
 	ctx := context.Background()
 	locks := newLocal()
@@ -42,13 +42,13 @@ func ExampleWithFingerprint() {
 
 	_, err = locks.Acquire(ctx, "submission:8e03", core.WithFingerprint("four apples"), core.WithWait(time.Minute))
 	var busy *core.NotAcquiredError
-	if errors.As(err, &busy) { // at once: it will not be the same work after a minute either
+	if errors.As(err, &busy) { // returned at once, because waiting cannot resolve a mismatch
 		fmt.Println("this key is taken for", busy.Fingerprint)
 	}
 	// Output: this key is taken for three apples
 }
 
-// Lost leases are logged, a few a second at most, with what to look at next.
+// Lost leases are logged at a bounded rate, with a hint at what to check.
 func ExampleWithLogger() {
 	logger := slog.New(slog.NewJSONHandler(os.Stderr, nil))
 	locks, err := core.New(core.Local(), core.WithLogger(logger.With("service", "shop")))

@@ -13,16 +13,16 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-func TestOnceGivesAllTheSameValue(t *testing.T) {
+func TestOnce_ReturnsTheSameValueToAll(t *testing.T) {
 	locks, runs := newLocks(t, core.Local()), 0
 	type report struct {
-		Rows   int
-		hidden int
+		Rows    int
+		Scratch int `json:"-"`
 	}
 	for range 3 {
 		got, err := core.Once(t.Context(), locks, "k", time.Hour, func(context.Context) (report, error) {
 			runs++
-			return report{Rows: runs, hidden: runs}, nil
+			return report{Rows: runs, Scratch: runs}, nil
 		})
 		if err != nil || got != (report{Rows: 1}) {
 			t.Errorf("got %+v, %v", got, err)
@@ -30,7 +30,7 @@ func TestOnceGivesAllTheSameValue(t *testing.T) {
 	}
 }
 
-func TestOnceRunsAgainAfterAFailure(t *testing.T) {
+func TestOnce_RunsAgainAfterFailure(t *testing.T) {
 	locks, runs := newLocks(t, core.Local()), 0
 	boom := errors.New("boom")
 	make := func(context.Context) (int, error) {
@@ -46,8 +46,8 @@ func TestOnceRunsAgainAfterAFailure(t *testing.T) {
 	}
 }
 
-// A value that cannot be kept belongs to whoever made it. The work is done all the same, and nobody does it again.
-func TestOnceOfWhatCannotBeKept(t *testing.T) {
+// The caller that produced the value gets it with an error. The work still does not run again.
+func TestOnce_ValueCannotBeStored(t *testing.T) {
 	locks := newLocks(t, core.Local())
 	for name, value := range map[string]any{"not a number": math.NaN(), "too large": strings.Repeat("x", core.MaxResult)} {
 		got, err := core.Once(t.Context(), locks, name, time.Hour, func(context.Context) (any, error) { return value, nil })
@@ -59,21 +59,21 @@ func TestOnceOfWhatCannotBeKept(t *testing.T) {
 			return 0, nil
 		})
 		if busy := (*core.NotAcquiredError)(nil); !errors.As(err, &busy) || !busy.Completed {
-			t.Errorf("%s: the second was told %v", name, err)
+			t.Errorf("%s: the second call returned %v", name, err)
 		}
 	}
 }
 
-func TestOnceOfATypeThatJSONCannotWrite(t *testing.T) {
-	unwritable[chan int](t)
-	unwritable[struct{ pages int }](t)
-	unwritable[*struct{ pages int }](t)
-	unwritable[map[string][]struct{ pages int }](t)
-	unwritable[map[float64]int](t)
-	unwritable[[]map[struct{ Row, Column int }]string](t)
+func TestOnce_RefusesTypeBeforeRunning(t *testing.T) {
+	wantRefusedType[chan int](t)
+	wantRefusedType[struct{ pages int }](t)
+	wantRefusedType[*struct{ pages int }](t)
+	wantRefusedType[map[string][]struct{ pages int }](t)
+	wantRefusedType[map[float64]int](t)
+	wantRefusedType[[]map[struct{ Row, Column int }]string](t)
 }
 
-func TestOnceOfMapsThatJSONCanWrite(t *testing.T) {
+func TestOnce_MapKeys(t *testing.T) {
 	type tables struct {
 		ByID   map[int64]string
 		ByTime map[time.Time]string
@@ -86,7 +86,7 @@ func TestOnceOfMapsThatJSONCanWrite(t *testing.T) {
 	}
 }
 
-func TestOnceOfATypeWithHiddenParts(t *testing.T) {
+func TestOnce_TypeWithOwnMarshaler(t *testing.T) {
 	type total struct{ Sum *big.Float }
 	value, err := core.Once(t.Context(), newLocks(t, core.Local()), "k", time.Hour, func(context.Context) (*total, error) {
 		return &total{big.NewFloat(1.5)}, nil
@@ -96,7 +96,7 @@ func TestOnceOfATypeWithHiddenParts(t *testing.T) {
 	}
 }
 
-func unwritable[T any](t *testing.T) {
+func wantRefusedType[T any](t *testing.T) {
 	t.Helper()
 	_, err := core.Once(t.Context(), newLocks(t, core.Local()), "k", time.Hour, func(context.Context) (none T, _ error) {
 		t.Errorf("it ran, and %T is lost", none)
@@ -106,7 +106,7 @@ func unwritable[T any](t *testing.T) {
 }
 
 // As when core.SetDefault was forgotten.
-func TestWithoutALocker(t *testing.T) {
+func TestHelpers_NilLocker(t *testing.T) {
 	work := func(context.Context) error { return nil }
 	wantErr(t, core.Do(t.Context(), nil, "k", work), core.ErrNoLocker)
 	wantErr(t, core.Lead(t.Context(), nil, "k", work), core.ErrNoLocker)
@@ -116,7 +116,7 @@ func TestWithoutALocker(t *testing.T) {
 	wantErr(t, err, core.ErrNoLocker)
 }
 
-func TestCompleteWithTooLargeAResultReleasesNothing(t *testing.T) {
+func TestComplete_ResultTooLarge(t *testing.T) {
 	locks := newLocks(t, core.Local())
 	lease := acquire(t, locks, "k")
 	wantErr(t, lease.Complete(t.Context(), make([]byte, core.MaxResult+1), time.Hour), core.ErrInvalidOption)
@@ -127,7 +127,7 @@ func TestCompleteWithTooLargeAResultReleasesNothing(t *testing.T) {
 }
 
 // JSON finds the methods of a big.Int only where it can take its address.
-func TestOnceKeepsWhatMarshalsByPointer(t *testing.T) {
+func TestOnce_PointerMarshaler(t *testing.T) {
 	type invoice struct{ Cents big.Int }
 	locks := newLocks(t, core.Local())
 	for range 2 {
