@@ -2,117 +2,94 @@ package core
 
 import (
 	"context"
-	"encoding"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/jsonvalue"
 )
 
-// Once has fn run once within keep (5 s to 31 days), on one of all machines, and returns what it returned to everybody who asks
-// in that time. While it runs, others get ErrNotAcquired, or with WithWait wait for the value. An error of fn, or a panic, frees
-// the key, and the next to ask runs it. Under a lease on key of the caller's own fn runs each time, for that is re-entered.
+// Once runs fn on one instance, stores its value for keep (5 s to 31 days), and returns that value
+// to every caller in that time. While fn runs, other callers get [ErrNotAcquired], or wait for the
+// value if they pass [WithWait]. If fn fails or panics, the key is freed and the next caller runs
+// fn again. The options are those of [Locks.Acquire].
 //
-// The value travels as JSON, also to the first caller, so that all have the same. A T that JSON cannot carry is an
-// ErrInvalidOption before fn runs. A value that it cannot carry (NaN, a circle, more than 16 MiB) is returned with an error, and the
-// key is kept: the work is done, and those who ask are told so by a *NotAcquiredError with Completed set, but have no value.
+// If ctx already holds key, the call is reentrant: fn runs each time and nothing is stored, because
+// only the outermost lease decides how the hold ends.
 //
-// fn may run again when its process dies before it can tell, when Redis loses its memory, and where a fallback grants locks
-// without Redis: then each process remembers for itself. Like Do, it joins ErrLost to the error when the lease was lost before fn
-// returned, for then somebody else may have run it meanwhile. opts are those of Acquire.
+// The value is stored as JSON, and the first caller gets the decoded value too, so that all callers
+// see the same. Fields tagged `json:"-"` are left out, and the contents of an interface come back
+// in JSON's generic types. Any other change is an error:
+//
+//   - A T that JSON cannot carry, such as a struct without exported fields, is [ErrInvalidOption]
+//     before fn runs.
+//   - A value that JSON cannot carry or would change (NaN, a cycle, data in an unexported field, an
+//     integer in an interface that float64 cannot hold, more than 16 MiB) is returned as fn
+//     produced it, together with an error. The work counts as done: later callers get a
+//     [*NotAcquiredError] with Completed set, and no value.
+//
+// fn may run again if its process dies before the value is stored, if Redis loses its data, or
+// while a fallback grants local locks. Use package sqllock for work that must be committed exactly
+// once. If the lease was lost before fn returned, the error includes [ErrLost], because another
+// caller may have run fn in the meantime.
 func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, fn func(ctx context.Context) (T, error), opts ...Option) (value T, err error) {
 	if keep < minResultKeep || keep > MaxKeep {
-		return value, driver.Invalid("Once", keep, "5s to 744h")
+		return value, driver.Invalid("Once", keep, "between 5s and 744h")
 	}
-	if what := unwritable(reflect.TypeFor[T](), nil); what != "" {
-		return value, fmt.Errorf("%w: Once of a %v: JSON cannot carry %s", ErrInvalidOption, reflect.TypeFor[T](), what)
+	if err := jsonvalue.Check[T](); err != nil {
+		return value, fmt.Errorf("%w: Once[%v]: %w", ErrInvalidOption, reflect.TypeFor[T](), err)
 	}
+
 	lease, err := orNoLocker(l).Acquire(ctx, key, opts...)
-	if busy := (*NotAcquiredError)(nil); errors.As(err, &busy) && busy.Completed && busy.Result != nil {
-		if err := json.Unmarshal(busy.Result, &value); err != nil {
-			return value, fmt.Errorf("latchkit: once %s: what was kept is no %T: %w", driver.Quote(key), value, err)
+	if result := storedResult(err); result != nil {
+		if value, err = jsonvalue.Decode[T](result); err != nil {
+			err = fmt.Errorf("latchkit: once %s: the work is done, but its stored value is unusable: %w", driver.Quote(key), err)
 		}
-		return value, nil
+		return value, err
 	}
 	if err != nil {
 		return value, err
 	}
-	err = lease.runAndRelease(ctx, func(work context.Context) error {
-		made, err := fn(work)
-		if err != nil {
-			value = made
+
+	err = lease.runAndRelease(ctx, func(work context.Context) (err error) {
+		if value, err = fn(work); err != nil {
 			return err
 		}
-		result, err := json.Marshal(&made)
-		if err == nil {
-			err = json.Unmarshal(result, &value)
+
+		var result []byte
+		if result, value, err = encodeResult(value); err != nil {
+			err = fmt.Errorf("latchkit: once %s: the work is done, but its value is not stored: %w", driver.Quote(key), err)
 		}
-		if err == nil && len(result) > MaxResult {
-			err = fmt.Errorf("%w: a value of %d bytes as JSON: allowed are up to 16 MiB", ErrInvalidOption, len(result))
+
+		// If the backend is unavailable, the engine keeps trying to store the result.
+		if completeErr := lease.Complete(ctx, result, keep); errors.Is(completeErr, ErrLost) {
+			return errors.Join(err, completeErr)
 		}
-		if err != nil {
-			value, result = made, nil
-			err = fmt.Errorf("latchkit: once %s: done, but others will not have the value: %w", driver.Quote(key), err)
-		}
-		if cerr := lease.Complete(ctx, result, keep); errors.Is(cerr, ErrLost) {
-			err = errors.Join(err, cerr)
-		} // what could not be stored yet is the engine's to repeat
 		return err
 	})
 	return value, err
 }
 
-// unwritable names what in t JSON can never write or read back; "" when there is nothing. within are the types around t.
-func unwritable(t reflect.Type, within []reflect.Type) string {
-	if slices.Contains(within, t) || marshals(t) || marshals(reflect.PointerTo(t)) {
-		return ""
+// storedResult returns the result that an error of Acquire carries, or nil.
+func storedResult(err error) []byte {
+	var refusal *NotAcquiredError
+	if errors.As(err, &refusal) && refusal.Completed {
+		return refusal.Result
 	}
-	inStruct := slices.ContainsFunc(within, func(around reflect.Type) bool { return around.Kind() == reflect.Struct })
-	within = append(within, t)
-	switch t.Kind() {
-	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.UnsafePointer:
-		return "a " + t.String()
-	case reflect.Interface:
-		if t.NumMethod() > 0 {
-			return "a " + t.String()
-		}
-	case reflect.Map:
-		key := t.Key()
-		isInteger := key.Kind() >= reflect.Int && key.Kind() <= reflect.Uintptr
-		if key.Kind() != reflect.String && !isInteger && !key.Implements(reflect.TypeFor[encoding.TextMarshaler]()) {
-			return "a " + t.String()
-		}
-		return unwritable(t.Elem(), within)
-	case reflect.Pointer, reflect.Slice, reflect.Array:
-		return unwritable(t.Elem(), within)
-	case reflect.Struct:
-		fields := 0
-		for i := range t.NumField() {
-			field := t.Field(i)
-			if !field.IsExported() && !field.Anonymous || field.Tag.Get("json") == "-" {
-				continue
-			}
-			fields++
-			empties := slices.Contains([]reflect.Kind{reflect.Pointer, reflect.Interface, reflect.Slice, reflect.Map}, field.Type.Kind())
-			if tag := field.Tag.Get("json"); strings.Contains(tag, ",omitzero") || empties && strings.Contains(tag, ",omitempty") {
-				continue // it may always be left out
-			}
-			if what := unwritable(field.Type, within); what != "" {
-				return what
-			}
-		}
-		if fields == 0 && t.NumField() > 0 && !inStruct { // there it may be a sync.Mutex
-			return "a " + t.String() + ", which exports no field"
-		}
-	}
-	return ""
+	return nil
 }
 
-func marshals(t reflect.Type) bool {
-	return t.Implements(reflect.TypeFor[json.Marshaler]()) || t.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+// encodeResult returns the JSON of value and its decoded form. After an error it returns nil and
+// value itself.
+func encodeResult[T any](value T) ([]byte, T, error) {
+	result, decoded, err := jsonvalue.Encode(value)
+	if err != nil {
+		return nil, value, err
+	}
+	if len(result) > MaxResult {
+		return nil, value, fmt.Errorf("%w: the value has %d bytes as JSON: must be at most 16 MiB", ErrInvalidOption, len(result))
+	}
+	return result, decoded, nil
 }

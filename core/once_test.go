@@ -49,7 +49,16 @@ func TestOnce_RunsAgainAfterFailure(t *testing.T) {
 // The caller that produced the value gets it with an error. The work still does not run again.
 func TestOnce_ValueCannotBeStored(t *testing.T) {
 	locks := newLocks(t, core.Local())
-	for name, value := range map[string]any{"not a number": math.NaN(), "too large": strings.Repeat("x", core.MaxResult)} {
+	type price struct {
+		Currency string
+		cents    int64
+	}
+	for name, value := range map[string]any{
+		"not a number":     math.NaN(),
+		"too large":        strings.Repeat("x", core.MaxResult),
+		"large id":         map[string]any{"id": 700000000000000123},
+		"unexported field": price{"EUR", 995},
+	} {
 		got, err := core.Once(t.Context(), locks, name, time.Hour, func(context.Context) (any, error) { return value, nil })
 		if err == nil || got == nil {
 			t.Errorf("%s: got %T, %v", name, got, err)
@@ -69,6 +78,7 @@ func TestOnce_RefusesTypeBeforeRunning(t *testing.T) {
 	wantRefusedType[struct{ pages int }](t)
 	wantRefusedType[*struct{ pages int }](t)
 	wantRefusedType[map[string][]struct{ pages int }](t)
+	wantRefusedType[struct{ Total struct{ cents int64 } }](t)
 	wantRefusedType[map[float64]int](t)
 	wantRefusedType[[]map[struct{ Row, Column int }]string](t)
 }

@@ -1,0 +1,97 @@
+// Package jsonvalue stores Go values as JSON for core.Once and sqllock.Once. A value survives
+// unchanged, or the caller gets an error.
+//
+// These differences do not count as a change:
+//
+//   - A field tagged `json:"-"` is left out, and so is the state of a mutex or a protobuf message.
+//   - A type with its own MarshalJSON or MarshalText decides what its value is.
+//   - An empty slice or map may come back as nil.
+//   - What an interface holds comes back in JSON's generic types, such as float64 for a number,
+//     provided that no digit is lost.
+//
+// Errors name types and fields but never a value, because a stored result may be confidential.
+package jsonvalue
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+)
+
+// Check returns an error if T has a part that JSON cannot carry, whatever its value. Call it before
+// the work that produces the value. Each type is examined once per process.
+func Check[T any]() error { return infoOf(reflect.TypeFor[T]()).err }
+
+// Encode returns v as JSON, and the value that [Decode] returns for that JSON. It returns an error
+// if that value differs from v.
+func Encode[T any](v T) (data []byte, decoded T, err error) {
+	var zero T
+
+	// Marshal through a pointer, so that methods with pointer receivers are found.
+	data, err = json.Marshal(&v)
+	if err != nil {
+		return nil, zero, fmt.Errorf("JSON cannot carry this %v: %w", reflect.TypeFor[T](), err)
+	}
+
+	decoded, err = Decode[T](data)
+	if err != nil {
+		return nil, zero, err
+	}
+
+	if c := compare(reflect.ValueOf(&v).Elem(), reflect.ValueOf(&decoded).Elem()); c != nil {
+		return nil, zero, c.errorIn(reflect.TypeFor[T]())
+	}
+	return data, decoded, nil
+}
+
+// Decode returns the value stored in data. After an error the value is the zero T.
+func Decode[T any](data []byte) (T, error) {
+	var value, zero T
+	t := reflect.TypeFor[T]()
+	if err := json.Unmarshal(data, &value); err != nil {
+		return zero, &decodeError{t, err}
+	}
+	if !infoOf(t).hasInterface {
+		return value, nil
+	}
+
+	// A number in an interface has become a float64. Decode again with the digits kept, to see
+	// whether any were lost.
+	var exact T
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	if err := decoder.Decode(&exact); err != nil {
+		return zero, &decodeError{t, err}
+	}
+	if c := compare(reflect.ValueOf(&exact).Elem(), reflect.ValueOf(&value).Elem()); c != nil {
+		return zero, c.errorIn(t)
+	}
+	return value, nil
+}
+
+// decodeError wraps an error of json.Unmarshal, whose own text may quote the value.
+type decodeError struct {
+	target reflect.Type
+	err    error
+}
+
+func (e *decodeError) Error() string {
+	text := fmt.Sprintf("the JSON does not decode as a %v", e.target)
+
+	var mismatch *json.UnmarshalTypeError
+	if !errors.As(e.err, &mismatch) {
+		return fmt.Sprintf("%s (%T)", text, e.err)
+	}
+
+	kind, _, _ := strings.Cut(mismatch.Value, " ") // "number 300" has the value after the kind
+	text += fmt.Sprintf(": a JSON %s does not fit a %v", kind, mismatch.Type)
+	if mismatch.Field != "" {
+		text += " in field " + mismatch.Field
+	}
+	return text
+}
+
+func (e *decodeError) Unwrap() error { return e.err }
