@@ -8,18 +8,18 @@ import (
 
 // KeyError says why a request has no usable key.
 type KeyError struct {
-	// Reason is BadKey or TooLarge for the caller's mistakes, Misuse for the programmer's.
+	// Reason selects the status of the response. It is Misuse for a programming error.
 	Reason Reason
-	// Text says what is wrong in words that may be shown to the caller: they name what was looked for, and never
-	// repeat what was found.
+	// Text describes the problem and may be shown to the client. It names what was looked for and
+	// never repeats what the client sent.
 	Text string
-	// Absent: the request says nothing of the key, and nothing else.
+	// Absent is set if the only problem is that the request does not contain the value.
 	Absent bool
-	// Cause is for the log and errors.Is only; may be nil.
+	// Cause is only for logs and errors.Is. It may be nil.
 	Cause error
 }
 
-// Error is for logs.
+// Error returns the text and the cause, for logs.
 func (e *KeyError) Error() string {
 	if e.Cause == nil {
 		return "latchkit: " + e.Text
@@ -27,33 +27,36 @@ func (e *KeyError) Error() string {
 	return "latchkit: " + e.Text + ": " + e.Cause.Error()
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *KeyError) Unwrap() error { return e.Cause }
 
-// Is makes a caller's bad key a core.ErrInvalidKey.
-func (e *KeyError) Is(target error) bool { return target == core.ErrInvalidKey && e.Reason == BadKey }
+// Is reports whether target is [core.ErrInvalidKey] and the client sent an unusable key.
+func (e *KeyError) Is(target error) bool {
+	return target == core.ErrInvalidKey && e.Reason == BadKey
+}
 
-// Missing says that what is absent or empty, such as `header "X-Order"`.
+// Missing returns the error for an absent or empty value. what names the value, for example
+// `header "X-Order"`.
 func Missing(what string) *KeyError {
 	return &KeyError{Reason: BadKey, Text: what + " is missing or empty", Absent: true}
 }
 
-// Repeated says that what was given more than once, so that nobody can tell which one the handler will go by.
+// Repeated returns the error for an ambiguous value: the handler might read either occurrence.
 func Repeated(what string) *KeyError {
 	return &KeyError{Reason: BadKey, Text: what + " is given more than once"}
 }
 
-// Malformed says that what cannot be read, or is of the wrong type.
+// Malformed returns the error for a value that cannot be parsed or has the wrong type.
 func Malformed(what string, cause error) *KeyError {
 	return &KeyError{Reason: BadKey, Text: what + " is malformed or of the wrong type", Cause: cause}
 }
 
-// TooLargeBody says that the body is over limit bytes.
+// TooLargeBody returns the error for a body of more than limit bytes.
 func TooLargeBody(limit int64, cause error) *KeyError {
 	return &KeyError{Reason: TooLarge, Text: fmt.Sprintf("the body is larger than %d bytes", limit), Cause: cause}
 }
 
-// checkKey wants a key of 1 to maxKey bytes.
+// checkKey returns an error unless key has 1 to maxKey bytes.
 func checkKey(key string) error {
 	if key == "" {
 		return Missing("key")
@@ -64,7 +67,8 @@ func checkKey(key string) error {
 	return nil
 }
 
-// NotDeclared says that the route or message does not have what the key is to be read from: the programmer's mistake.
+// NotDeclared returns the error for a key function that reads something the route or message does
+// not declare. That is a programming error.
 func NotDeclared(what string) *KeyError {
 	return &KeyError{Reason: Misuse, Text: what + " is not declared"}
 }

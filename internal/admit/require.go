@@ -8,45 +8,49 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// The checks of what no deployment could mean. They panic where the middleware is made, as a router does over a bad
-// pattern: the program never starts to serve.
+// These checks panic on invalid arguments while the middleware is being built, as a router does on
+// an invalid pattern, so that a misconfigured program never starts serving.
 
-// RequireName wants a name that is not empty.
+// RequireName panics if name is empty.
 func RequireName(where, name string) {
 	if name == "" {
 		panic("latchkit: " + where + ": the name is empty")
 	}
 }
 
-// RequireFunc wants a function (or any other value that can be nil) that is not nil.
+// RequireFunc panics if fn is nil, a nil function or a nil pointer.
 func RequireFunc(where string, fn any) {
-	if v := reflect.ValueOf(fn); !v.IsValid() || (v.Kind() == reflect.Func || v.Kind() == reflect.Pointer) && v.IsNil() {
+	v := reflect.ValueOf(fn)
+	canBeNil := v.Kind() == reflect.Func || v.Kind() == reflect.Pointer
+	if !v.IsValid() || canBeNil && v.IsNil() {
 		panic("latchkit: " + where + ": nil")
 	}
 }
 
-// RequireDuration wants 0, or 1 ms to core.MaxKeep, the longest that a key can be kept. Less is a number without its unit.
+// RequireDuration panics unless d is 0 or between 1 ms and [core.MaxKeep]. A smaller value is
+// almost certainly a number without its unit.
 func RequireDuration(where string, d time.Duration) {
 	if d != 0 && (d < time.Millisecond || d > core.MaxKeep) {
-		panic(fmt.Sprintf("latchkit: %s(%v): allowed is 0, or 1ms to %v", where, d, core.MaxKeep))
+		panic(fmt.Sprintf("latchkit: %s(%v): must be 0 or between 1ms and %v", where, d, core.MaxKeep))
 	}
 }
 
-// RequireReplay wants a time for which core.Lease.Complete keeps a result, or 0.
+// RequireReplay panics unless keep is 0 or a duration for which [core.Lease.Complete] can store a
+// result.
 func RequireReplay(keep time.Duration) {
 	if keep != 0 && (keep < 5*time.Second || keep > core.MaxKeep) {
-		panic(fmt.Sprintf("latchkit: WithReplay(%v): allowed is 0, or 5s to %v", keep, core.MaxKeep))
+		panic(fmt.Sprintf("latchkit: WithReplay(%v): must be 0 or between 5s and %v", keep, core.MaxKeep))
 	}
 }
 
-// RequireBytes wants a size of least bytes or more.
-func RequireBytes(where string, n, least int64) {
-	if n < least {
-		panic(fmt.Sprintf("latchkit: %s(%d): allowed is %d or more", where, n, least))
+// RequireBytes panics if n is less than minimum.
+func RequireBytes(where string, n, minimum int64) {
+	if n < minimum {
+		panic(fmt.Sprintf("latchkit: %s(%d): must be at least %d", where, n, minimum))
 	}
 }
 
-// RequireKeys wants at least one key function, and none that is nil.
+// RequireKeys panics if keys is empty or contains nil.
 func RequireKeys[F any](where string, keys []F) {
 	if len(keys) == 0 {
 		panic("latchkit: " + where + ": no keys")
@@ -56,7 +60,7 @@ func RequireKeys[F any](where string, keys []F) {
 	}
 }
 
-// RequireOptions wants options that Acquire takes, and panics where the middleware is made.
+// RequireOptions panics if Acquire would reject opts.
 func RequireOptions(where string, opts []core.Option) {
 	if _, err := core.New(core.Local(), opts...); err != nil {
 		panic(fmt.Sprintf("latchkit: %s: %v", where, err))

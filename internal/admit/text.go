@@ -9,18 +9,18 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// maxKey is how many bytes the key of a request may have. Callers choose keys, and each stands in memory for as long as
-// the request waits, and in what is logged about it.
+// maxKey is the maximum length of a request's key in bytes. Clients choose keys, and a key stays in
+// memory while its request waits.
 const maxKey = 4 << 10
 
-// Key is the key of a value that a caller chose: "name:value". The name is the programmer's and stands as it is:
-// "shop:order" and "{orders}" are fine.
+// Key returns "name:value" for a value that a client chose. The name comes from the program and is
+// not escaped, so "shop:order" and "{orders}" are valid names.
 func Key(name, value string) string {
 	return name + ":" + Escape(value)
 }
 
-// Escape keeps a value in its place: core.JoinKey's escapes, so that "7:checkout" is one value and not two, and
-// WithoutBraces. Two values are always two texts, and one of letters, digits, dots and hyphens stays as it is.
+// Escape escapes backslashes and colons as [core.JoinKey] does, so that "7:checkout" stays one
+// value, and braces as [WithoutBraces] does. Different values give different results.
 func Escape(value string) string {
 	if !strings.ContainsAny(value, `\:{}`) {
 		return value
@@ -28,8 +28,8 @@ func Escape(value string) string {
 	return WithoutBraces(core.JoinKey(value))
 }
 
-// WithoutBraces writes `\(` and `\)` for braces. In Redis Cluster they would choose the slot, and a caller who chooses
-// slots can aim all load at one node.
+// WithoutBraces replaces braces by `\(` and `\)`. In Redis Cluster braces select the slot, and a
+// client that selects slots can direct all load at one node.
 func WithoutBraces(key string) string { return braces.Replace(key) }
 
 var braces = strings.NewReplacer(`{`, `\(`, `}`, `\)`)
@@ -62,11 +62,12 @@ func IdempotencyKey(what string, values ...string) (string, error) {
 	return Only(what, value)
 }
 
-// Fingerprint is 128 bits of a hash over all parts, to know a request again.
+// Fingerprint returns a 128-bit hash of parts, by which a retry of a request is recognized.
 func Fingerprint(parts ...[]byte) string {
 	hash := sha256.New()
 	for _, part := range parts {
-		hash.Write(binary.AppendUvarint(nil, uint64(len(part)))) // so that no part reaches into the next
+		// The length prefix keeps ("ab", "c") apart from ("a", "bc").
+		hash.Write(binary.AppendUvarint(nil, uint64(len(part))))
 		hash.Write(part)
 	}
 	return hex.EncodeToString(hash.Sum(nil)[:16])
