@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/plain"
 )
 
 // KeyError says why a request has no usable key.
@@ -19,12 +20,15 @@ type KeyError struct {
 	Cause error
 }
 
-// Error returns the text and the cause, for logs.
+// maxCause is how many bytes of its cause a KeyError prints. Parsers quote their whole input.
+const maxCause = 200
+
+// Error returns the text and the beginning of the cause, for logs.
 func (e *KeyError) Error() string {
 	if e.Cause == nil {
 		return "latchkit: " + e.Text
 	}
-	return "latchkit: " + e.Text + ": " + e.Cause.Error()
+	return "latchkit: " + e.Text + ": " + plain.Shorten(e.Cause.Error(), maxCause)
 }
 
 // Unwrap returns the cause.
@@ -43,7 +47,12 @@ func Missing(what string) *KeyError {
 
 // Repeated returns the error for an ambiguous value: the handler might read either occurrence.
 func Repeated(what string) *KeyError {
-	return &KeyError{Reason: BadKey, Text: what + " is given more than once"}
+	return &KeyError{Reason: BadKey, Text: what + " is given more than once with different values"}
+}
+
+// Invalid returns the error for a request that the client must correct. text says what is wrong.
+func Invalid(text string, cause error) *KeyError {
+	return &KeyError{Reason: BadKey, Text: text, Cause: cause}
 }
 
 // Malformed returns the error for a value that cannot be parsed or has the wrong type.

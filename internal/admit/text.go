@@ -34,32 +34,40 @@ func WithoutBraces(key string) string { return braces.Replace(key) }
 
 var braces = strings.NewReplacer(`{`, `\(`, `}`, `\)`)
 
-// Only returns the value when there is exactly one and it is not empty.
+// Only returns the one value that all occurrences of a name agree on. Empty occurrences count as
+// absent, because a handler that reads one has no value to act on.
 func Only(what string, values ...string) (string, error) {
-	switch {
-	case len(values) > 1:
-		return "", Repeated(what)
-	case len(values) == 0 || values[0] == "":
-		return "", Missing(what)
-	default:
-		return values[0], nil
+	only := ""
+	for _, value := range values {
+		if value == "" || value == only {
+			continue
+		}
+		if only != "" {
+			return "", Repeated(what)
+		}
+		only = value
 	}
+
+	if only == "" {
+		return "", Missing(what)
+	}
+	return only, nil
 }
 
-// IdempotencyKey is Only for an Idempotency-Key. Its two forms are one: in quotes, as the IETF's draft has it
-// (draft-ietf-httpapi-idempotency-key-header), and bare, as most clients send it.
+// IdempotencyKey is [Only] for an Idempotency-Key. The value may be quoted, as in
+// draft-ietf-httpapi-idempotency-key-header, or bare, as most clients send it.
 func IdempotencyKey(what string, values ...string) (string, error) {
-	value, err := Only(what, values...)
-	if err != nil {
-		return "", err
+	bare := make([]string, len(values))
+	for i, value := range values {
+		if len(value) > 1 && value[0] == '"' && value[len(value)-1] == '"' {
+			value = value[1 : len(value)-1]
+		}
+		if strings.ContainsAny(value, `"\`) {
+			return "", Invalid(what+" contains a backslash or a stray quotation mark", nil)
+		}
+		bare[i] = value
 	}
-	if len(value) > 1 && value[0] == '"' && value[len(value)-1] == '"' {
-		value = value[1 : len(value)-1]
-	}
-	if strings.ContainsAny(value, `"\`) {
-		return "", Malformed(what, nil)
-	}
-	return Only(what, value)
+	return Only(what, bare...)
 }
 
 // Fingerprint returns a 128-bit hash of parts, by which a retry of a request is recognized.
