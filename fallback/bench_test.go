@@ -8,11 +8,12 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 )
 
-// BenchmarkAcquire is an Acquire and its Release on a store that takes no time: alone, behind a fallback, and without the store.
+// BenchmarkAcquire measures an Acquire and its Release on an in-memory backend: alone, behind a
+// fallback, and during an outage.
 func BenchmarkAcquire(b *testing.B) {
-	away := newStore()
-	away.set("", down)
-	for name, backend := range map[string]core.Backend{"alone": core.Local(), "behind": fallback.Wrap(core.Local()), "away": fallback.Wrap(away)} {
+	failing := newStore()
+	failing.set("", down)
+	for name, backend := range map[string]core.Backend{"alone": core.Local(), "behind": fallback.Wrap(core.Local()), "outage": fallback.Wrap(failing)} {
 		b.Run(name, func(b *testing.B) {
 			locks, err := core.New(backend)
 			if err != nil {

@@ -15,9 +15,9 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 )
 
-// A service that goes on locking within its process while Redis is away.
+// A service keeps locking within its own process while Redis is down.
 func ExampleWrap() {
-	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nobody listens there
+	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nothing listens there
 	defer rdb.Close()
 	locks, err := core.New(fallback.Wrap(core.Redis(rdb)))
 	if err != nil {
@@ -26,7 +26,7 @@ func ExampleWrap() {
 	ctx := context.Background()
 	defer locks.Close(ctx)
 
-	lease, err := locks.Acquire(ctx, "order:42") // Redis is asked for some 200 ms, which opens the breaker
+	lease, err := locks.Acquire(ctx, "order:42") // fails for about 200 ms, which opens the breaker
 	if err != nil {
 		panic(err)
 	}
@@ -40,39 +40,39 @@ func ExampleWrap() {
 	// <nil>
 }
 
-// While Redis is away everybody may pass: for work that may run twice rather than not at all.
+// Fail open during an outage, for work that should rather run twice than not at all.
 func ExampleWithPolicy() {
-	twice(fallback.WithPolicy(fallback.Allow))
+	acquireTwice(fallback.WithPolicy(fallback.Allow))
 	// Output:
 	// first: <nil>
 	// second: <nil>
 }
 
-// A breaker that opens at the first failure, and asks again after a second.
+// A breaker that opens at the first failure, and probes Redis every second.
 func ExampleWithBreaker() {
-	twice(fallback.WithBreaker(gobreaker.Settings{
+	acquireTwice(fallback.WithBreaker(gobreaker.Settings{
 		Timeout:       time.Second,
 		ReadyToTrip:   func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= 1 },
-		OnStateChange: func(name string, from, to gobreaker.State) { /* tell somebody */ },
+		OnStateChange: func(name string, from, to gobreaker.State) { /* raise an alert */ },
 	}))
 	// Output:
 	// first: <nil>
 	// second: latchkit: lock not acquired
 }
 
-// What is held without Redis ends within a minute.
+// A lease that is held without Redis ends within a minute.
 func ExampleWithMaxLocalHold() {
-	twice(fallback.WithMaxLocalHold(time.Minute))
+	acquireTwice(fallback.WithMaxLocalHold(time.Minute))
 	// Output:
 	// first: <nil>
 	// second: latchkit: lock not acquired
 }
 
-// Two processes may have worked on an order at once: somebody should look at it.
+// Report the orders that two processes may have worked on at the same time.
 func ExampleWithOnDegraded() {
-	twice(fallback.WithOnDegraded(func(d fallback.Degradation) {
+	acquireTwice(fallback.WithOnDegraded(func(d fallback.Degradation) {
 		if d.What == fallback.TakenElsewhere {
-			fmt.Println("look at", d.Key)
+			fmt.Println("check", d.Key)
 		}
 	}))
 	// Output:
@@ -81,15 +81,15 @@ func ExampleWithOnDegraded() {
 }
 
 func ExampleWithLogger() {
-	twice(fallback.WithLogger(slog.New(slog.NewJSONHandler(os.Stderr, nil))))
+	acquireTwice(fallback.WithLogger(slog.New(slog.NewJSONHandler(os.Stderr, nil))))
 	// Output:
 	// first: <nil>
 	// second: latchkit: lock not acquired
 }
 
-// twice asks for a lock two times while Redis is away.
-func twice(opt fallback.Option) {
-	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nobody listens there
+// acquireTwice requests the same lock twice while Redis is down.
+func acquireTwice(opt fallback.Option) {
+	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nothing listens there
 	defer rdb.Close()
 	locks, err := core.New(fallback.Wrap(core.Redis(rdb), opt))
 	if err != nil {

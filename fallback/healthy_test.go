@@ -16,10 +16,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// Here are troubles that are no outage of a key's server. Taken for one, they would give the key a second holder.
-
-// stillBusy fails unless locks is refused key, which another process holds.
-func stillBusy(t *testing.T, locks *core.Locks, key string, opts ...core.Option) {
+// wantBusy fails unless locks is refused key, which another process holds.
+func wantBusy(t *testing.T, locks *core.Locks, key string, opts ...core.Option) {
 	t.Helper()
 	if lease, err := locks.Acquire(t.Context(), key, opts...); !errors.Is(err, core.ErrNotAcquired) {
 		release(t, lease)
@@ -27,8 +25,8 @@ func stillBusy(t *testing.T, locks *core.Locks, key string, opts ...core.Option)
 	}
 }
 
-// The former master runs scripts for a client that reads from replicas, and says READONLY where others hear MOVED.
-func TestAPlannedFailoverIsNoOutage(t *testing.T) {
+// For a client that reads from replicas, the former master replies READONLY instead of MOVED.
+func TestNoOutage_PlannedFailover(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 1)
 	ways := map[*core.Locks]core.Option{}
@@ -48,18 +46,18 @@ func TestAPlannedFailoverIsNoOutage(t *testing.T) {
 	}
 }
 
-func TestAFirstCallToADeadMasterConcernsNoOther(t *testing.T) {
+func TestNoOutage_OtherMasterIsDead(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 0, redistest.WithArgs("--cluster-require-full-coverage", "no"))
 	defer release(t, acquire(t, engine(t, core.Redis(cluster.Client())), "a"))
 	locks := engine(t, fallback.Wrap(core.Redis(cluster.Client())))
 	cluster.MasterFor("b").Kill() // a is in the last third of the slots, b in the first
 	release(t, acquire(t, locks, "b", core.WithWait(time.Minute)))
-	stillBusy(t, locks, "a")
+	wantBusy(t, locks, "a")
 }
 
-// V19, with more callers than the client has connections.
-func TestACrowdThatWaitsForReplicasIsNoOutage(t *testing.T) {
+// There are more callers than the client has connections.
+func TestNoOutage_ManyCallersWaitForReplicas(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	defer release(t, acquire(t, engine(t, core.Redis(s.Client())), "k"))
@@ -75,12 +73,12 @@ func TestACrowdThatWaitsForReplicasIsNoOutage(t *testing.T) {
 			})
 		}
 		time.Sleep(250 * time.Millisecond)
-		stillBusy(t, locks, "k")
+		wantBusy(t, locks, "k")
 	}
 }
 
-// V20, in a process that does nothing but renew.
-func TestBlipsBetweenRenewalsAreNoOutage(t *testing.T) {
+// The process does nothing but renew.
+func TestNoOutage_GlitchesBetweenRenewals(t *testing.T) {
 	for _, f := range []fault{down, hung} {
 		bubble(t, func(t *testing.T) {
 			s := newStore()
@@ -94,25 +92,25 @@ func TestBlipsBetweenRenewalsAreNoOutage(t *testing.T) {
 				time.AfterFunc(30*time.Millisecond, func() { s.set("leader", none) })
 				_ = lease.Extend(t.Context(), time.Second)
 			}
-			stillBusy(t, locks, "k")
+			wantBusy(t, locks, "k")
 		})
 	}
 }
 
-// The options are those with which a client keeps its hooks.
-func TestAnImpatientClientIsNoOutage(t *testing.T) {
+func TestNoOutage_ClientWithShortTimeouts(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	defer release(t, acquire(t, engine(t, core.Redis(s.Client())), "k"))
 	for _, limits := range [][2]time.Duration{{time.Nanosecond, time.Minute}, {time.Minute, time.Nanosecond}} {
-		stillBusy(t, engine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) {
+		wantBusy(t, engine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) {
 			o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout, o.WriteTimeout = true, -1, limits[0], limits[1]
 		})))), "k")
 	}
 }
 
-// A client asks a node by chance where the slots are, and that may be the master that has gone silent, whose replica has taken over.
-func TestAFormerMasterThatHangsIsNoOutage(t *testing.T) {
+// A client loads the slots from a random node. That may be the hung master whose replica has taken
+// over.
+func TestNoOutage_FormerMasterHangs(t *testing.T) {
 	t.Parallel()
 	promoted := redistest.Start(t)
 	acquire(t, engine(t, core.Redis(promoted.Client())), "k")
@@ -147,8 +145,8 @@ func TestAFormerMasterThatHangsIsNoOutage(t *testing.T) {
 	}
 }
 
-// For each connection go-redis asks the sentinels, under the client's own timeouts. These are the ones of docs/redis.md.
-func TestASentinelThatHangsIsNoOutage(t *testing.T) {
+// go-redis queries the sentinels for each new connection, under the client's own timeouts.
+func TestNoOutage_OneSentinelHangs(t *testing.T) {
 	t.Parallel()
 	set := redistest.StartSentinel(t, 1, 3)
 	acquire(t, engine(t, core.Redis(set.Master().Client())), "k")
@@ -156,5 +154,5 @@ func TestASentinelThatHangsIsNoOutage(t *testing.T) {
 	rdb := set.NewClient(func(o *redis.FailoverOptions) {
 		o.ReadTimeout, o.DialTimeout, o.MaxRetries, o.ConnMaxIdleTime = 200*time.Millisecond, 500*time.Millisecond, -1, -1
 	})
-	stillBusy(t, engine(t, fallback.Wrap(core.Redis(rdb))), "k")
+	wantBusy(t, engine(t, fallback.Wrap(core.Redis(rdb))), "k")
 }

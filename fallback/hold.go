@@ -4,179 +4,116 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// hold is what is known here of one owner's hold. Those of this process stand in the Local too.
+// hold tracks one owner's hold from its grant until the remote backend knows that it has ended.
+// All fields are guarded by the backend's mutex.
 type hold struct {
 	driver.Hold
-	state    state
-	node     *node
-	until    time.Time    // when nothing of it is left
-	alone    time.Time    // since when it has lived without the store; zero: it does not
-	degraded bool         // others may have held the key beside it
-	after    driver.After // when the work is completed and the store does not know it yet: what keeps others out
-	told     bool         // the store was, on its way back, and the engine does not know that yet
+	state      syncState
+	node       *node
+	expires    time.Time // when the hold, or its completion, has expired on both sides
+	localSince time.Time // since when it is renewed locally; zero while the remote backend renews it
+	degraded   bool      // another process may have held the key at the same time
+
+	after            driver.After // the release that the remote backend has yet to receive
+	completionStored bool         // a resync stored the completion, which the engine does not know yet
 }
 
-// state says what the store knows of a hold.
+// syncState says what the remote backend knows of a hold.
 //
-//	granted here ──▶ here ──────────┐
-//	                                ├─ written there ──▶ stored ◀── granted there
-//	away, and maybe ──▶ unsure ◀────┼──────────────────────┘
-//	forgotten             └─────────┴─ released ──▶ owed ── told, or too old to matter ──▶ nothing is known
-type state uint8
+//	local grant ──▶ localOnly ──┐
+//	                            ├── resync ──▶ stored ◀── remote grant
+//	                uncertain ──┘                │
+//	                    ▲───────── outage ───────┘
+//
+// A release that cannot be sent leads to releasePending from any state.
+type syncState uint8
 
 const (
-	here   state = iota // nothing: this process has granted it
-	stored              // it has granted it, or time for it, and was not away since
-	unsure              // perhaps nothing: it was away since, or an answer was lost
-	owed                // more than it should: the hold is over, and the store is to be told
+	localOnly      syncState = iota // it has never seen the hold
+	stored                          // it granted or extended the hold, with no outage since
+	uncertain                       // it may have lost the hold in an outage
+	releasePending                  // it may still have the hold, which has ended
 )
 
-func (own *hold) over() bool { return own.done() || own.state == owed }
+// isCompleted reports whether the hold ended with a completion that is still tracked.
+func (own *hold) isCompleted() bool { return own.after.Keep > 0 }
 
-func (own *hold) done() bool { return own.after.Keep > 0 }
+// hasEnded reports whether the hold was released, with or without a completion.
+func (own *hold) hasEnded() bool { return own.isCompleted() || own.state == releasePending }
 
-// known tells whether the store knows all about the hold.
-func (own *hold) known() bool { return own.state == stored && !own.done() }
+// isSynced reports whether the remote backend knows everything about the hold.
+func (own *hold) isSynced() bool { return own.state == stored && !own.isCompleted() }
 
-// find returns what is known of h, or nil. b.mu is locked, as in all that follows.
-func (b *backend) find(h driver.Hold) *hold {
-	for _, own := range b.holds[h.Key.String()] {
-		if own.Owner == h.Owner {
-			return own
-		}
-	}
-	return nil
-}
-
-// note returns what is known of h, which begins here if nothing was.
-func (b *backend) note(n *node, h driver.Hold) *hold {
-	own := b.find(h)
-	if own == nil {
-		own = &hold{Hold: h, until: time.Now().Add(h.TTL)}
-		b.holds[h.Key.String()] = append(b.holds[h.Key.String()], own)
-	}
-	own.node = n
-	return own
-}
-
-// prolong never shortens, as Extend does not.
-func (own *hold) prolong(until time.Time) {
-	if until.After(own.until) {
-		own.until = until
+// extendTo moves the expiry to t, unless it is later already.
+func (own *hold) extendTo(t time.Time) {
+	if t.After(own.expires) {
+		own.expires = t
 	}
 }
 
-// owe notes that the store does not know yet that h is over.
-func (b *backend) owe(n *node, h driver.Hold, after driver.After) {
-	own, now := b.note(n, h), time.Now()
-	if after.Keep > 0 {
-		own.after, own.until = after, now.Add(after.Keep)
-	} else if !own.done() || !now.Before(own.until) { // else an older question is undone
-		own.after, own.state = after, owed
-		own.prolong(now.Add(h.TTL))
+// queueReleaseLocked records that the remote backend has yet to learn of h's release.
+func (b *backend) queueReleaseLocked(n *node, h driver.Hold, after driver.After) {
+	own, now := b.trackLocked(n, h), time.Now()
+	switch {
+	case after.Keep > 0:
+		own.after, own.expires = after, now.Add(after.Keep)
+	case own.isCompleted() && now.Before(own.expires):
+		// This release rolls back an earlier attempt by the same owner. The completion stays.
+	default:
+		own.after, own.state = after, releasePending
+		own.extendTo(now.Add(h.TTL))
 	}
-	own.Fence, own.after.Late, own.told = h.Fence, true, false
-	b.sweepLater()
+
+	own.Fence = h.Fence
+	own.after.Late = true
+	own.completionStored = false
+	b.scheduleSweepLocked()
 }
 
-// inUse tells whether anything is held: one engine may be closed while another goes on.
-func (b *backend) inUse() bool {
-	for _, holds := range b.holds {
-		if slices.ContainsFunc(holds, func(own *hold) bool { return !own.over() }) {
-			return true
-		}
-	}
-	return false
-}
+// The values of [driver.Lost.Reason].
+const (
+	reasonTaken       = "taken"
+	reasonDeleted     = "deleted"
+	reasonForced      = "forced"
+	reasonUnavailable = "unavailable"
+)
 
-// remove forgets a hold, and what was kept of it here in the store's stead.
-func (b *backend) remove(own *hold) {
-	if own == nil {
+// loseLocked ends a hold that the remote backend has lost or refuses. The engine is notified
+// before the key becomes free in this process.
+func (b *backend) loseLocked(h driver.Hold, err error) {
+	own := b.findLocked(h)
+	if own == nil || own.hasEnded() {
 		return
 	}
-	left := slices.DeleteFunc(b.holds[own.Key.String()], func(o *hold) bool { return o == own })
-	if b.holds[own.Key.String()] = left; len(left) == 0 {
-		delete(b.holds, own.Key.String())
-	}
-	if !slices.ContainsFunc(left, func(o *hold) bool { return o.done() || o.state != owed }) {
-		_ = b.local.(driver.Inspector).ForceRelease(context.Background(), own.Key)
-	}
-}
 
-const sweepPause = 2 * time.Second
+	reason := reasonTaken
+	switch {
+	case errors.Is(err, driver.ErrGone):
+		reason = reasonDeleted
+	case !errors.Is(err, driver.ErrLost):
+		reason = reasonUnavailable
+		err = fmt.Errorf("%w: the backend has recovered and refuses the lease: %w", driver.ErrLost, err)
+	}
+	if reason != reasonUnavailable && own.state != stored {
+		own.node.takenElsewhere++
+		b.reportDegradedLocked(TakenElsewhere, own.node, h.Key)
+	}
 
-// sweep forgets what the store was owed for so long that nothing of it can be left. It comes again while anything is owed, also by a store
-// that is not away: an answer may be late, or lost without opening the breaker.
-func (b *backend) sweep() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	left, now := map[string][]*hold{}, time.Now() // a new one, for a map never shrinks
-	b.sweeps = false
-	for key, holds := range b.holds {
-		holds = slices.DeleteFunc(holds, func(own *hold) bool { return own.over() && now.Sub(own.until) > sweepPause })
-		if len(holds) > 0 {
-			left[key] = holds
-		}
-		if slices.ContainsFunc(holds, (*hold).over) {
-			b.sweepLater()
-		}
-	}
-	b.holds = left
-}
-
-func (b *backend) sweepLater() {
-	if !b.sweeps {
-		b.sweeps = true
-		time.AfterFunc(sweepPause, b.sweep)
-	}
-}
-
-// lose ends a hold that the store does not have any more, or will not have. Its engine is told before the key is free here.
-func (b *backend) lose(h driver.Hold, err error) {
-	own, reason := b.find(h), "taken"
-	if own == nil || own.over() {
-		return
-	}
-	if errors.Is(err, driver.ErrGone) {
-		reason = "deleted"
-	}
-	if !errors.Is(err, driver.ErrLost) {
-		reason, err = "unavailable", fmt.Errorf("%w: the store is back, and refuses it: %w", driver.ErrLost, err)
-	} else if own.state != stored {
-		own.node.taken++
-		b.degraded(TakenElsewhere, own.node, h.Key)
-	}
-	b.tell(driver.Lost{Key: h.Key, Owner: h.Owner, Reason: reason, Err: err})
-	b.engines.add(func() {
+	b.notifyLocked(driver.Lost{Key: h.Key, Owner: h.Owner, Reason: reason, Err: err})
+	b.engineEvents.add(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.free(own)
+		b.freeLocked(own)
 	})
 }
 
-// free forgets a hold, and gives others of this process the key.
-func (b *backend) free(own *hold) {
+// freeLocked stops tracking a hold and frees its key in this process.
+func (b *backend) freeLocked(own *hold) {
 	_, _ = b.local.Release(context.Background(), own.Hold, driver.After{})
-	b.remove(own)
-}
-
-// asLocal returns h as the locks of this process can have it, when the store was asked for it at sent: with what is left of its
-// TTL, without replicas, and taking part in a hold of this process, if there is one, instead of another's.
-func (b *backend) asLocal(h driver.Hold, sent time.Time) driver.Hold {
-	h.TTL = max(h.TTL-time.Since(sent), time.Millisecond)
-	h.Replicas = 0
-	if h.Join != "" {
-		holds := b.holds[h.Key.String()]
-		i := slices.IndexFunc(holds, func(o *hold) bool { return !o.over() && (o.Owner == h.Join || o.Join == h.Join) })
-		if h.Join = ""; i >= 0 {
-			h.Join = holds[i].Owner
-		}
-	}
-	return h
+	b.removeLocked(own)
 }

@@ -9,17 +9,18 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Policy says who may pass while the store cannot serve.
+// Policy decides which locks are granted during an outage.
 type Policy uint8
 
 const (
-	// Local grants locks that exclude within this process. It is the default.
+	// Local grants locks that exclude each other within this process. It is the default.
 	Local Policy = iota
-	// Allow grants whatever is asked for, beside all other holders, for work that may run twice rather than not at all.
+	// Allow fails open: it grants every request, even for a key that is held. It suits work that
+	// should rather run twice than not at all.
 	Allow
 )
 
-// Option sets how the fallback behaves. One that is out of its range is an error of core.New.
+// Option configures [Wrap]. An invalid value makes core.New return core.ErrInvalidOption.
 type Option func(*settings)
 
 type settings struct {
@@ -28,10 +29,10 @@ type settings struct {
 	maxLocalHold time.Duration
 	onDegraded   func(Degradation)
 	logger       *slog.Logger
-	err          error // the first option out of range
+	err          error // from the first invalid option
 }
 
-func defaults() settings {
+func defaultSettings() settings {
 	return settings{breaker: gobreaker.Settings{
 		Interval:     10 * time.Second,
 		BucketPeriod: time.Second,
@@ -40,13 +41,14 @@ func defaults() settings {
 	}}
 }
 
-func (s *settings) require(within bool, option string, given any, allowed string) {
-	if !within && s.err == nil {
-		s.err = driver.Invalid("fallback."+option, given, allowed)
+// require records an error unless valid is true.
+func (s *settings) require(valid bool, option string, value any, rule string) {
+	if !valid && s.err == nil {
+		s.err = driver.Invalid("fallback."+option, value, rule)
 	}
 }
 
-// WithPolicy sets who may pass while the store cannot serve; Local unless set.
+// WithPolicy sets which locks are granted during an outage. The default is [Local].
 func WithPolicy(p Policy) Option {
 	return func(s *settings) {
 		s.require(p <= Allow, "WithPolicy", uint8(p), "Local or Allow")
@@ -54,20 +56,23 @@ func WithPolicy(p Policy) Option {
 	}
 }
 
-// WithBreaker sets the breakers, of which each node has one, in place of the default: open after three failures in a row within
-// 10 s, and ask again after 2 s. Fields that are zero have gobreaker's meaning. All failures within 100 ms count as one.
+// WithBreaker configures the circuit breaker of each node. By default a breaker opens after three
+// failures in a row within 10 s, and probes the node every 2 s. Fields that are zero get
+// gobreaker's defaults instead. All failures within 100 ms count as one.
 //
-// OnStateChange is called in order, with Name and the node, from a goroutine that holds no lock, so it may use the locks. The
-// other functions are called under a lock and may not. They are asked only about calls that the store could not serve.
+// OnStateChange receives Name followed by the node's name. Its calls come in order, from a
+// goroutine that holds no lock, so it may use the locks. The other functions run under a mutex and
+// must not use them.
 func WithBreaker(st gobreaker.Settings) Option {
 	if st.Timeout <= 0 {
-		st.Timeout = time.Minute // as gobreaker has it
+		st.Timeout = time.Minute // gobreaker's default
 	}
 	return func(s *settings) { s.breaker = st }
 }
 
-// WithMaxLocalHold bounds how long a lease is renewed without the store: it is lost with the renewal that would take it past d. The TTL
-// that it has is not cut short, so choose d above that. 0, the default, sets no bound.
+// WithMaxLocalHold limits how long a lease is renewed without the backend. The lease is lost at the
+// renewal that would take it past d. Its current TTL is not cut short, so choose d above the TTL.
+// The default, 0, sets no limit.
 func WithMaxLocalHold(d time.Duration) Option {
 	return func(s *settings) {
 		s.require(d >= 0, "WithMaxLocalHold", d, "0 or more")
@@ -75,35 +80,10 @@ func WithMaxLocalHold(d time.Duration) Option {
 	}
 }
 
-// WithOnDegraded has fn told of every lease that is held without the store. Calls come in order, from a goroutine that holds no
-// lock, so fn may use the locks; one that is slow delays the later ones. At most 1,024 wait; Degradation.Missed counts the others.
+// WithOnDegraded calls fn for every lease that is held without the backend. The calls come in
+// order, from a goroutine that holds no lock, so fn may use the locks. A slow call delays later
+// ones. At most 1,024 wait, and [Degradation.Missed] counts those that were dropped.
 func WithOnDegraded(fn func(Degradation)) Option { return func(s *settings) { s.onDegraded = fn } }
 
-// WithLogger sets where it is logged that the store is away, and that it is back; slog.Default unless set.
+// WithLogger sets the logger for outages and recoveries. The default is [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(s *settings) { s.logger = l } }
-
-// Degradation tells of a lease that is held without the store.
-type Degradation struct {
-	What Crossing
-	Key  string // prefix included
-	Node string // the store's name for the node; "" where there is one only
-	At   time.Time
-	// Missed is how many were dropped before this one, because the function was too slow.
-	Missed int
-}
-
-// Crossing is how a lease came to be degraded.
-type Crossing uint8
-
-const (
-	// Granted here: the lease was acquired while the store was away.
-	Granted Crossing = iota + 1
-	// CarriedOver: the store granted the lease, and then could not renew it.
-	CarriedOver
-	// TakenElsewhere: when the store was back, another process had the key there. The lease here is lost; until then both held it.
-	TakenElsewhere
-)
-
-func (c Crossing) String() string {
-	return map[Crossing]string{Granted: "granted", CarriedOver: "carried over", TakenElsewhere: "taken elsewhere"}[c]
-}

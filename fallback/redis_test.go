@@ -4,14 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"os"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/redis/go-redis/v9/logging"
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
@@ -19,42 +16,11 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-func TestMain(m *testing.M) {
-	logging.Disable()
-	slog.SetDefault(slog.New(slog.DiscardHandler))
-	os.Exit(m.Run())
-}
-
-// alarms collects what WithOnDegraded tells.
-type alarms struct {
-	mu  sync.Mutex
-	all []fallback.Degradation
-}
-
-func (a *alarms) option() fallback.Option {
-	return fallback.WithOnDegraded(func(d fallback.Degradation) {
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		a.all = append(a.all, d)
-	})
-}
-
-func (a *alarms) count(what fallback.Crossing) (n int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, d := range a.all {
-		if d.What == what {
-			n++
-		}
-	}
-	return n
-}
-
-func TestRedisHangsAndIsBackWithItsMemory(t *testing.T) {
+func TestRedis_HangsAndKeepsData(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	var told alarms
-	locks := engine(t, fallback.Wrap(core.Redis(server.Client()), told.option()))
+	var reported alarms
+	locks := engine(t, fallback.Wrap(core.Redis(server.Client()), reported.option()))
 	elsewhere := engine(t, core.Redis(server.Client()))
 	var leases []*core.Lease
 	for i := range 50 {
@@ -81,7 +47,7 @@ func TestRedisHangsAndIsBackWithItsMemory(t *testing.T) {
 			}
 		}
 	}
-	if n := told.count(fallback.TakenElsewhere); n > 0 {
+	if n := reported.count(fallback.TakenElsewhere); n > 0 {
 		t.Errorf("%d alarms", n)
 	}
 	for _, lease := range leases {
@@ -89,7 +55,7 @@ func TestRedisHangsAndIsBackWithItsMemory(t *testing.T) {
 	}
 }
 
-func TestRedisIsRestarted(t *testing.T) {
+func TestRedis_RestartsEmpty(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	b := fallback.Wrap(core.Redis(server.Client()))
@@ -119,7 +85,7 @@ func TestRedisIsRestarted(t *testing.T) {
 	release(t, acquire(t, elsewhere, "during"))
 }
 
-func TestRedisIsFull(t *testing.T) {
+func TestRedis_OutOfMemory(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	rdb := server.Client()
@@ -136,7 +102,7 @@ func TestRedisIsFull(t *testing.T) {
 	config("1")
 	var asks sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
-	asks.Go(func() { // a full server still says who has a key
+	asks.Go(func() { // a full server still refuses held keys
 		for ctx.Err() == nil {
 			if lease, err := locks.Acquire(ctx, "busy"); err == nil { // here
 				release(t, lease)
@@ -151,7 +117,7 @@ func TestRedisIsFull(t *testing.T) {
 		t.Error("not degraded")
 	}
 	release(t, lease)
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) { // Release waits for a store that is away for a moment only
+	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) { // Release waits only briefly while the breaker is open
 		if info, err := elsewhere.Inspect(t.Context(), "k"); err == nil && !info.Held {
 			break
 		} else if time.Now().After(end) {
@@ -167,7 +133,7 @@ func TestRedisIsFull(t *testing.T) {
 	release(t, other)
 }
 
-func TestRedisHasNoReplica(t *testing.T) {
+func TestRedis_WithoutReplica(t *testing.T) {
 	t.Parallel()
 	locks := engine(t, fallback.Wrap(core.Redis(redistest.Start(t).Client())))
 	for range 10 {
@@ -182,11 +148,11 @@ func TestRedisHasNoReplica(t *testing.T) {
 	}
 }
 
-func TestASlotOfAClusterIsMoved(t *testing.T) {
+func TestRedis_SlotMigration(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 0)
-	var told alarms
-	locks := engine(t, fallback.Wrap(core.Redis(cluster.Client()), told.option()))
+	var reported alarms
+	locks := engine(t, fallback.Wrap(core.Redis(cluster.Client()), reported.option()))
 	elsewhere := engine(t, core.Redis(cluster.Client()))
 	held := acquire(t, elsewhere, "order:0")
 	move := cluster.StartMigration("order:0")
@@ -205,14 +171,14 @@ func TestASlotOfAClusterIsMoved(t *testing.T) {
 		next()
 	}
 	release(t, held)
-	if len(told.all) > 0 {
-		t.Errorf("%d leases were degraded, such as %+v", len(told.all), told.all[0])
+	if len(reported.all) > 0 {
+		t.Errorf("%d leases were degraded, such as %+v", len(reported.all), reported.all[0])
 	}
 }
 
-// A Cluster's client gives up on a slot that is on its way with ASK, with TRYAGAIN or with a timeout, as its settings have it. None of
-// these is a failure of the server: else its other keys, which other processes hold, would be granted here.
-func TestASlotOnItsWayIsNoOutageWithAnyClient(t *testing.T) {
+// Depending on its settings, a Cluster client gives up on a migrating slot with ASK, TRYAGAIN or a
+// timeout. None of these may open the breaker.
+func TestRedis_SlotMigrationWithAnyClient(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 2, 0)
 	following := func(redirects int) redis.UniversalClient {
@@ -242,7 +208,7 @@ func TestASlotOnItsWayIsNoOutageWithAnyClient(t *testing.T) {
 	callers.Wait()
 }
 
-func TestAMasterOfAClusterDies(t *testing.T) {
+func TestRedis_ClusterMasterDies(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 1)
 	b := fallback.Wrap(core.Redis(cluster.Client()))

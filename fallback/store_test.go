@@ -5,39 +5,37 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// fault is what ails a server.
+// fault is the way in which a server fails.
 type fault int
 
 const (
-	none        fault = iota
-	down              // it refuses connections
-	hung              // it answers nothing, and carries out what it was sent when it goes on
-	full              // it refuses new locks, and frees old ones
-	deafened          // it carries out everything, and its answers are lost
-	denied            // it refuses everything for lack of rights
-	slow              // its answers take their time
-	moves             // the slot is on its way to another node
-	quarantined       // it may have forgotten locks, and grants none
-	misused           // what stands at the key is no lock
+	none         fault = iota
+	down               // it refuses connections
+	hung               // it does not reply, and executes what it was sent when it resumes
+	full               // it refuses new locks, and frees old ones
+	losesReplies       // it executes everything, and its replies are lost
+	denied             // it refuses everything for lack of permissions
+	slow               // its replies are slow
+	migrating          // the slot is migrating
+	quarantined        // it may have lost locks, and grants none
+	wrongType          // the key holds something that is not a lock
 )
 
-const slowness = 500 * time.Millisecond
+const slowReply = 500 * time.Millisecond
 
-// store is a store in memory whose servers have faults.
+// store is an in-memory backend whose servers can be given faults.
 type store struct {
 	mu      sync.Mutex
 	memory  core.Backend
 	faults  map[string]fault // by node or key
 	late    []func()         // what a hung server was sent
-	trips   int
+	calls   int
 	sharded func(name string) string
 }
 
@@ -57,7 +55,7 @@ func (s *store) set(node string, f fault) {
 	}
 }
 
-// restart has the server forget everything.
+// restart makes the server lose its data.
 func (s *store) restart() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -67,13 +65,13 @@ func (s *store) restart() {
 func (s *store) count() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.trips
+	return s.calls
 }
 
-// reach carries out do, or fails as the server of key does.
-func reach[T any](s *store, key driver.Key, takes bool, do func(memory core.Backend) (T, error)) (answer T, err error) {
+// reach calls do, or fails as the server of key does. takes is set for a call that takes a lock.
+func reach[T any](s *store, key driver.Key, takes bool, do func(memory core.Backend) (T, error)) (reply T, err error) {
 	s.mu.Lock()
-	s.trips++
+	s.calls++
 	memory, f := s.memory, max(s.faults[""], s.faults[s.node(key)], s.faults[key.Name])
 	if f == hung {
 		s.late = append(s.late, func() { _, _ = do(memory) })
@@ -81,28 +79,28 @@ func reach[T any](s *store, key driver.Key, takes bool, do func(memory core.Back
 	s.mu.Unlock()
 	switch {
 	case f == down, f == full && takes:
-		return answer, fmt.Errorf("%w: fault %d", driver.ErrUnsent, f)
-	case f == moves:
-		return answer, fmt.Errorf("%w: TRYAGAIN Multiple keys request during rehashing of slot", driver.ErrUnsent)
+		return reply, fmt.Errorf("%w: fault %d", driver.ErrUnsent, f)
+	case f == migrating:
+		return reply, fmt.Errorf("%w: TRYAGAIN Multiple keys request during rehashing of slot", driver.ErrUnsent)
 	case f == quarantined && takes:
-		return answer, &driver.QuarantineError{RetryAfter: time.Minute}
+		return reply, &driver.QuarantineError{RetryAfter: time.Minute}
 	case f == denied:
-		return answer, driver.ErrDenied
-	case f == misused:
-		return answer, driver.ErrConflict
+		return reply, driver.ErrDenied
+	case f == wrongType:
+		return reply, driver.ErrConflict
 	case f == hung:
 		time.Sleep(driver.TripLimit - 10*time.Millisecond)
-		return answer, fmt.Errorf("%w: no answer", driver.ErrUnavailable)
+		return reply, fmt.Errorf("%w: no reply", driver.ErrUnavailable)
 	}
-	answer, err = do(memory)
+	reply, err = do(memory)
 	if f == slow {
-		time.Sleep(slowness)
+		time.Sleep(slowReply)
 	}
-	if f == deafened {
+	if f == losesReplies {
 		var none T
-		return none, fmt.Errorf("%w: the answer was lost", driver.ErrUnavailable)
+		return none, fmt.Errorf("%w: the reply was lost", driver.ErrUnavailable)
 	}
-	return answer, err
+	return reply, err
 }
 
 func (s *store) node(key driver.Key) string {
@@ -151,7 +149,7 @@ func (s *store) ForceRelease(ctx context.Context, key driver.Key) error {
 	return err
 }
 
-// cluster is a store with several nodes: a key is on that of its first letter.
+// cluster is a store with several nodes. A key is on the node named by its first letter.
 type cluster struct{ *store }
 
 func newCluster() cluster {
@@ -166,7 +164,7 @@ func (c cluster) Node(key driver.Key) string {
 	return c.node(key)
 }
 
-// distant is a cluster whose Acquires are on their way for a moment before they arrive.
+// distant is a cluster whose Acquire calls arrive after a short delay.
 type distant struct{ cluster }
 
 func (d distant) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
@@ -174,7 +172,7 @@ func (d distant) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, erro
 	return d.cluster.Acquire(ctx, h)
 }
 
-// belated is a store whose first question is given up, and arrives long after that.
+// belated is a store whose first Acquire fails, and reaches the server much later.
 type belated struct {
 	*store
 	once sync.Once
@@ -191,7 +189,7 @@ func (b *belated) Acquire(ctx context.Context, h driver.Hold) (grant driver.Gran
 	return b.store.Acquire(ctx, h)
 }
 
-// picky is a store that never takes a large result.
+// picky is a store that never accepts a large result.
 type picky struct{ *store }
 
 func (p picky) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
@@ -201,7 +199,7 @@ func (p picky) Release(ctx context.Context, h driver.Hold, after driver.After) (
 	return p.store.Release(ctx, h, after)
 }
 
-// relapsing is a store that hangs whenever it is told of completed work.
+// relapsing is a store that hangs on every completion.
 type relapsing struct {
 	*store
 	hangs atomic.Bool
@@ -215,7 +213,8 @@ func (r *relapsing) Release(ctx context.Context, h driver.Hold, after driver.Aft
 	return r.store.Release(ctx, h, after)
 }
 
-// lossy is a store that carries out the first question of each owner for "k" and loses the answer. Releases are on their way for a moment.
+// lossy is a store that executes each owner's first Acquire of "k" and loses the reply. Releases
+// arrive after a short delay.
 type lossy struct {
 	*store
 	asked map[string]bool
@@ -235,7 +234,7 @@ func (l lossy) Release(ctx context.Context, h driver.Hold, after driver.After) (
 	return l.store.Release(ctx, h, after)
 }
 
-// brief is a store that refuses long locks without a look at its server, as a RedLock does with WithMaxTTL.
+// brief is a store that rejects long TTLs without calling its server, as a RedLock does.
 type brief struct{ *store }
 
 const briefTTL = 900 * time.Millisecond
@@ -247,12 +246,12 @@ func (b brief) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error)
 	return b.store.Acquire(ctx, h)
 }
 
-// guarded is a store from which nobody may force a key.
+// guarded is a store that denies ForceRelease.
 type guarded struct{ *store }
 
 func (guarded) ForceRelease(context.Context, driver.Key) error { return driver.ErrDenied }
 
-// deaf is a store that does not answer the first release.
+// deaf is a store that does not reply to the first release.
 type deaf struct {
 	*store
 	released atomic.Bool
@@ -263,61 +262,4 @@ func (d *deaf) Release(ctx context.Context, h driver.Hold, after driver.After) (
 		return false, driver.ErrUnavailable
 	}
 	return d.store.Release(ctx, h, after)
-}
-
-// bubble runs fn with a clock of its own, which goes on until what fn has left behind has ended.
-func bubble(t *testing.T, fn func(t *testing.T)) {
-	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { time.Sleep(10 * time.Second) })
-		fn(t)
-	})
-}
-
-func engine(t *testing.T, b core.Backend, opts ...core.Option) *core.Locks {
-	t.Helper()
-	locks, err := core.New(b, opts...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
-		_ = locks.Close(ctx)
-	})
-	return locks
-}
-
-func acquire(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
-	t.Helper()
-	lease, err := locks.Acquire(context.Background(), key, opts...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return lease
-}
-
-func release(t *testing.T, lease *core.Lease) {
-	t.Helper()
-	if err := lease.Release(context.Background()); err != nil {
-		t.Errorf("release %s: %v", lease.Key(), err)
-	}
-}
-
-// states returns the states of the breakers by node.
-func states(locks *core.Locks) map[string]string {
-	all := map[string]string{}
-	for _, b := range locks.Breakers() {
-		all[b.Node] = b.State
-	}
-	return all
-}
-
-// wantState waits for up to 10 s until the breaker of node is in that state.
-func wantState(t *testing.T, locks *core.Locks, node, state string) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); states(locks)[node] != state; time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("the breaker of node %q is %q, want %q", node, states(locks)[node], state)
-		}
-	}
 }

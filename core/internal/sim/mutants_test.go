@@ -71,11 +71,12 @@ var mutants = []mutant{
 	},
 	{
 		"what was locked while the store hung is free for others when it is back",
-		[]edit{{"fallback/fallback.go", "\t} // else it may", "\t} else if errors.Is(err, driver.ErrUnavailable) {\n\t\tb.owe(n, h, driver.After{})\n\t} // it may"}},
+		[]edit{{"fallback/acquire.go", "\t\t// The server may have granted it anyway.",
+			"\t\tif errors.Is(err, driver.ErrUnavailable) {\n\t\t\tb.queueReleaseLocked(n, h, driver.After{})\n\t\t}\n\t\t//"}},
 	},
 	{
 		"two engines over one fallback hold a key together, because the store has forgotten it",
-		[]edit{{"fallback/fallback.go", "agree(ctx, b.asLocal(h, sent)); err != nil {", "agree(ctx, b.asLocal(h, sent)); err != nil && b == nil {"}},
+		[]edit{{"fallback/acquire.go", "mirror(ctx, b.toLocalLocked(h, sent)); err != nil {", "mirror(ctx, b.toLocalLocked(h, sent)); err != nil && b == nil {"}},
 	},
 	{
 		"after ForceRelease from elsewhere nobody who waits in the holder's process is called",

@@ -1,0 +1,186 @@
+package fallback_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/fallback"
+)
+
+func TestBreaker_IgnoresContentionCancellationAndDenial(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		held := acquire(t, engine(t, s), "k")
+		for range 100 {
+			if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			time.AfterFunc(time.Millisecond, cancel)
+			if _, err := locks.Acquire(ctx, "k", core.WithWait(time.Minute)); !errors.Is(err, context.Canceled) {
+				t.Fatal(err)
+			}
+		}
+		s.set("", denied)
+		for range 100 {
+			if _, err := locks.Acquire(t.Context(), "other"); !errors.Is(err, core.ErrDenied) {
+				t.Fatal(err)
+			}
+			time.Sleep(100 * time.Millisecond)
+		}
+		s.set("", none)
+		if got := states(locks)[""]; got != "closed" {
+			t.Errorf("the breaker is %s", got)
+		}
+		release(t, held)
+	})
+}
+
+func TestBreaker_OpensDespiteShortDeadlines(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		s.set("", hung)
+		locks := engine(t, fallback.Wrap(s))
+		for began := time.Now(); ; {
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			lease, err := locks.Acquire(ctx, fmt.Sprint(time.Since(began)))
+			cancel()
+			if err == nil {
+				if !lease.Degraded() || lease.Fence() != 0 {
+					t.Errorf("degraded %v, fence %d", lease.Degraded(), lease.Fence())
+				}
+				release(t, lease)
+				t.Logf("served after %v", time.Since(began))
+				return
+			}
+			if time.Since(began) > 10*time.Second {
+				t.Fatalf("after %v: %v", time.Since(began), err)
+			}
+		}
+	})
+}
+
+func TestBreaker_OpensAndClosesRepeatedly(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		s.set("", down)
+		locks := engine(t, fallback.Wrap(s)) // New works
+		for range 3 {                        // and the breaker opens in the same way each time
+			began := time.Now()
+			lease := acquire(t, locks, "k")
+			if took := time.Since(began); took > 500*time.Millisecond || !lease.Degraded() || lease.Fence() != 0 {
+				t.Errorf("after %v: degraded %v, fence %d", took, lease.Degraded(), lease.Fence())
+			}
+			if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
+				t.Errorf("a second caller gets %v", err)
+			}
+			release(t, lease)
+			wantState(t, locks, "", "open")
+			s.set("", none)
+			wantState(t, locks, "", "closed")
+			if lease = acquire(t, locks, "k"); lease.Degraded() || lease.Fence() == 0 {
+				t.Errorf("after recovery: degraded %v, fence %d", lease.Degraded(), lease.Fence())
+			}
+			release(t, lease)
+			s.set("", down)
+		}
+	})
+}
+
+func TestBreaker_IgnoresShortGlitch(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		s.set("", full)
+		time.AfterFunc(60*time.Millisecond, func() { s.set("", none) })
+		var wg sync.WaitGroup
+		for i := range 100 {
+			wg.Go(func() {
+				lease := acquire(t, locks, fmt.Sprint(i))
+				if lease.Degraded() {
+					t.Error("degraded")
+				}
+				release(t, lease)
+			})
+		}
+		wg.Wait()
+		if got := states(locks)[""]; got != "closed" {
+			t.Errorf("the breaker is %s", got)
+		}
+	})
+}
+
+func TestBreaker_StateIsKnownBeforeFirstLock(t *testing.T) {
+	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
+	defer rdb.Close()
+	for _, store := range []core.Backend{newStore(), core.Redis(rdb)} {
+		wantState(t, engine(t, fallback.Wrap(store)), "", "closed")
+	}
+}
+
+func TestBreaker_IgnoresMissingReplicas(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		for range 20 {
+			if _, err := locks.Acquire(t.Context(), "a", core.WithReplicas(1, time.Second)); !errors.Is(err, core.ErrUnavailable) {
+				t.Fatal(err)
+			}
+			lease := acquire(t, locks, "b")
+			if lease.Degraded() {
+				t.Fatal("the others are degraded")
+			}
+			release(t, lease)
+			time.Sleep(100 * time.Millisecond)
+		}
+		s.set("", down)
+		lease := acquire(t, locks, "a", core.WithReplicas(1, time.Second)) // now it is the server's fault
+		if !lease.Degraded() {
+			t.Error("not degraded")
+		}
+		release(t, lease)
+	})
+}
+
+// Restarted RedLock nodes grant nothing for a while. Nor may this process, because earlier locks
+// may still be held.
+func TestBreaker_ClosesDuringQuarantine(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		lease := acquire(t, locks, "k")
+		open(t, s, locks, quarantined)
+		wantState(t, locks, "", "closed")
+		if _, err := locks.Acquire(t.Context(), "other"); !errors.Is(err, core.ErrUnavailable) {
+			t.Errorf("got %v", err)
+		}
+		release(t, lease)
+	})
+}
+
+func TestBreaker_IgnoresGlitchesBetweenRefusals(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		defer release(t, acquire(t, engine(t, s), "k"))
+		for range 3 {
+			s.set("", down)
+			time.AfterFunc(5*time.Millisecond, func() { s.set("", none) })
+			for range 50 {
+				if lease, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
+					release(t, lease)
+					t.Fatalf("beside the holder: %v", err)
+				}
+				time.Sleep(10 * time.Millisecond)
+			}
+		}
+	})
+}

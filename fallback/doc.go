@@ -1,0 +1,22 @@
+// Package fallback keeps a service locking while Redis is down. It puts a circuit breaker in front
+// of each node of a [core.Backend]. While a breaker is open, that node's keys are locked in memory.
+//
+//	locks, err := core.New(fallback.Wrap(core.Redis(rdb)))
+//
+// # Guarantees
+//
+// Within one process, locks exclude each other in every state of the breakers, also across engines
+// that share one wrapped backend. Between processes nothing is guaranteed during an outage. A lease
+// that is held without the backend reports [core.Lease.Degraded], and one that was granted locally
+// has the fencing token 0.
+//
+// When a node recovers, the process writes its leases to it before it requests any new lock. If
+// another process holds one of those keys by then, the local lease is lost at once.
+//
+// # When the breaker opens
+//
+// Only an outage of the key's server counts as a failure. All failures within 100 ms are one
+// sample, and the third failed sample in a row opens the breaker. Until then a call is retried for
+// about a second. Contention, a cancelled caller, missing permissions, too few replicas for
+// [core.WithReplicas], a migrating Cluster slot and a RedLock quarantine are not failures.
+package fallback

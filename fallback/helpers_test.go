@@ -1,0 +1,121 @@
+package fallback_test
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/fallback"
+)
+
+// open opens the breaker, and then leaves the server with the fault f.
+func open(t *testing.T, s *store, locks *core.Locks, f fault) {
+	t.Helper()
+	s.set("", down)
+	release(t, acquire(t, locks, "opens the breaker"))
+	wantState(t, locks, "", "open")
+	s.set("", f)
+}
+
+func heap() int64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return int64(m.HeapAlloc)
+}
+
+func TestMain(m *testing.M) {
+	logging.Disable()
+	slog.SetDefault(slog.New(slog.DiscardHandler))
+	os.Exit(m.Run())
+}
+
+// alarms collects the calls of WithOnDegraded.
+type alarms struct {
+	mu  sync.Mutex
+	all []fallback.Degradation
+}
+
+func (a *alarms) option() fallback.Option {
+	return fallback.WithOnDegraded(func(d fallback.Degradation) {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.all = append(a.all, d)
+	})
+}
+
+func (a *alarms) count(what fallback.Crossing) (n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, d := range a.all {
+		if d.What == what {
+			n++
+		}
+	}
+	return n
+}
+
+// bubble runs fn on a fake clock, and then lets its background work finish.
+func bubble(t *testing.T, fn func(t *testing.T)) {
+	synctest.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(10 * time.Second) })
+		fn(t)
+	})
+}
+
+func engine(t *testing.T, b core.Backend, opts ...core.Option) *core.Locks {
+	t.Helper()
+	locks, err := core.New(b, opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = locks.Close(ctx)
+	})
+	return locks
+}
+
+func acquire(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
+	t.Helper()
+	lease, err := locks.Acquire(context.Background(), key, opts...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return lease
+}
+
+func release(t *testing.T, lease *core.Lease) {
+	t.Helper()
+	if err := lease.Release(context.Background()); err != nil {
+		t.Errorf("release %s: %v", lease.Key(), err)
+	}
+}
+
+// states returns the states of the breakers by node.
+func states(locks *core.Locks) map[string]string {
+	all := map[string]string{}
+	for _, b := range locks.Breakers() {
+		all[b.Node] = b.State
+	}
+	return all
+}
+
+// wantState waits for up to 10 s until the breaker of node is in that state.
+func wantState(t *testing.T, locks *core.Locks, node, state string) {
+	t.Helper()
+	for end := time.Now().Add(10 * time.Second); states(locks)[node] != state; time.Sleep(5 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("the breaker of node %q is %q, want %q", node, states(locks)[node], state)
+		}
+	}
+}

@@ -1,0 +1,443 @@
+package fallback_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/fallback"
+)
+
+func TestResync_StoresLocalLeases(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		one, two, elsewhere := engine(t, b), engine(t, b), engine(t, s)
+		carried := acquire(t, one, "carried")
+		open(t, s, one, down)
+		lease := acquire(t, one, "k")
+		s.restart()
+		s.set("", none)
+		wantState(t, one, "", "closed")
+		for i, locks := range []*core.Locks{one, two, elsewhere} {
+			for _, key := range []string{"k", "carried"} {
+				if _, err := locks.Acquire(t.Context(), key); !errors.Is(err, core.ErrNotAcquired) {
+					t.Errorf("%s is held, and engine %d gets %v", key, i, err)
+				}
+			}
+		}
+		time.Sleep(time.Minute) // some renewals
+		if err := errors.Join(lease.Context().Err(), carried.Context().Err()); err != nil {
+			t.Error(err)
+		}
+		got := make(chan *core.Lease)
+		go func() { got <- acquire(t, two, "k", core.WithWait(core.Forever)) }()
+		synctest.Wait()
+		began := time.Now()
+		release(t, lease)
+		next := <-got
+		if took := time.Since(began); took > 200*time.Millisecond || next.Degraded() || next.Fence() == 0 {
+			t.Errorf("the next has it after %v: degraded %v, fence %d", took, next.Degraded(), next.Fence())
+		}
+		release(t, next)
+		release(t, carried)
+	})
+}
+
+func TestResync_CoversConcurrentAcquires(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s)
+		open(t, s, locks, down)
+		held := acquire(t, locks, "held")
+		s.set("", slow) // it takes a while to write what is held
+		var leases []*core.Lease
+		for i := 0; states(locks)[""] != "closed"; i++ {
+			leases = append(leases, acquire(t, locks, fmt.Sprint(i)))
+			time.Sleep(10 * time.Millisecond)
+		}
+		s.set("", none)
+		for _, lease := range append(leases, held) {
+			if _, err := elsewhere.Acquire(t.Context(), lease.Key()); !errors.Is(err, core.ErrNotAcquired) {
+				t.Errorf("%s is held, and another process gets %v", lease.Key(), err)
+			}
+			release(t, lease)
+		}
+	})
+}
+
+func TestResync_KeyTakenElsewhere(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		var mu sync.Mutex
+		var reported []string
+		locks := engine(t, fallback.Wrap(s, fallback.WithOnDegraded(func(d fallback.Degradation) {
+			mu.Lock()
+			defer mu.Unlock()
+			reported = append(reported, fmt.Sprint(d.Key, " ", d.What))
+		})), core.WithPrefix("shop:"))
+		elsewhere := engine(t, s, core.WithPrefix("shop:"))
+		open(t, s, locks, down)
+		lease := acquire(t, locks, "k")
+		s.set("", none)
+		theirs := acquire(t, elsewhere, "k")
+		wantState(t, locks, "", "closed")
+		synctest.Wait()
+		if cause := context.Cause(lease.Context()); !errors.Is(cause, core.ErrLost) {
+			t.Errorf("the lease's context has ended with %v", cause)
+		}
+		if err := lease.Release(t.Context()); !errors.Is(err, core.ErrLost) {
+			t.Errorf("its release says %v", err)
+		}
+		release(t, theirs)
+		mu.Lock()
+		defer mu.Unlock()
+		want := []string{"shop:opens the breaker granted", "shop:k granted", "shop:k taken elsewhere"}
+		if !slices.Equal(reported, want) {
+			t.Errorf("reported %q, want %q", reported, want)
+		}
+	})
+}
+
+func TestResync_AfterHang(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		taken := 0
+		locks := engine(t, fallback.Wrap(s, fallback.WithOnDegraded(func(d fallback.Degradation) {
+			if d.What == fallback.TakenElsewhere {
+				taken++
+			}
+		})))
+		elsewhere := engine(t, s)
+		var leases []*core.Lease
+		for i := range 50 {
+			ttl := time.Duration(10+i) * time.Second // some run out in the server, and some do not
+			leases = append(leases, acquire(t, locks, fmt.Sprint(i), core.WithTTL(ttl)))
+		}
+		s.set("", hung)
+		for i := range 50 { // new ones, and one that was released and taken again
+			if i%10 == 0 {
+				_ = leases[i].Release(t.Context())
+				leases[i] = acquire(t, locks, fmt.Sprint(i), core.WithWait(time.Minute))
+			}
+		}
+		time.Sleep(12 * time.Second)
+		s.set("", none)
+		wantState(t, locks, "", "closed")
+		for range 30 {
+			for i, lease := range leases {
+				if l, err := elsewhere.Acquire(t.Context(), fmt.Sprint(i)); !errors.Is(err, core.ErrNotAcquired) {
+					t.Fatalf("%d is held, and another process gets %v, %v", i, l, err)
+				}
+				if err := lease.Context().Err(); err != nil {
+					t.Fatalf("%d: %v", i, context.Cause(lease.Context()))
+				}
+			}
+			time.Sleep(time.Second)
+		}
+		synctest.Wait()
+		if taken > 0 {
+			t.Errorf("%d alarms", taken)
+		}
+		for _, lease := range leases {
+			release(t, lease)
+		}
+	})
+}
+
+// The server recovers with locks that this process has abandoned, and whose keys it has acquired
+// again since.
+func TestResync_IgnoresOwnAbandonedLocks(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		var reported alarms
+		locks, elsewhere := engine(t, fallback.Wrap(s, reported.option()), core.WithTTL(time.Hour)), engine(t, s)
+		early, late := acquire(t, locks, "released early"), acquire(t, locks, "released late")
+		s.set("", hung)
+		if _, err := locks.Acquire(t.Context(), "given up"); !errors.Is(err, core.ErrUnavailable) {
+			t.Fatal(err)
+		}
+		s.set("", losesReplies)
+		free := acquire(t, locks, "granted twice")
+		s.set("", down) // what it was sent while it hung arrives at the end
+		_ = early.Release(t.Context())
+		open(t, s, locks, down)
+		release(t, late)
+		release(t, free)
+		var leases []*core.Lease
+		for _, key := range []string{"released early", "released late", "given up"} {
+			leases = append(leases, acquire(t, locks, key, core.WithWait(time.Second)))
+		}
+		s.set("", none)
+		wantState(t, locks, "", "closed")
+		release(t, acquire(t, elsewhere, "granted twice"))
+		time.Sleep(time.Minute)
+		for _, lease := range leases {
+			if _, err := elsewhere.Acquire(t.Context(), lease.Key()); !errors.Is(err, core.ErrNotAcquired) {
+				t.Errorf("%s is held, and another process gets %v", lease.Key(), err)
+			}
+			release(t, lease)
+		}
+		if n := reported.count(fallback.TakenElsewhere); n > 0 {
+			t.Errorf("%d alarms", n)
+		}
+	})
+}
+
+// The server replies to the probe, and hangs again while it receives the completions.
+func TestResync_ServerHangsAgain(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := &relapsing{store: newStore()}
+		locks := engine(t, fallback.Wrap(s))
+		open(t, s.store, locks, down)
+		for i := range 640 {
+			if err := acquire(t, locks, fmt.Sprint("order:", i)).ReleaseAfter(t.Context(), time.Hour); err != nil {
+				t.Error(err)
+			}
+		}
+		s.hangs.Store(true)
+		s.set("", none)
+		for began := time.Now(); time.Since(began) < 10*time.Second; time.Sleep(100 * time.Millisecond) {
+			asked := time.Now()
+			release(t, acquire(t, locks, "other"))
+			if took := time.Since(asked); took > 5*time.Second {
+				t.Fatalf("a lock took %v", took)
+			}
+		}
+	})
+}
+
+// Two processes have a reader each, and a writer waits in the one that recovers first.
+func TestResync_ReadersPassWaitingWriter(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		early, late := engine(t, fallback.Wrap(s)), engine(t, fallback.Wrap(s))
+		open(t, s, early, down)
+		time.Sleep(500 * time.Millisecond)
+		open(t, s, late, down)
+		readers := []*core.Lease{acquire(t, early, "k", core.WithShared()), acquire(t, late, "k", core.WithShared())}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() { _, _ = early.Acquire(ctx, "k", core.WithFair(), core.WithWait(core.Forever)) }()
+		s.set("", none)
+		time.Sleep(5 * time.Second)
+		for _, lease := range readers {
+			release(t, lease)
+		}
+	})
+}
+
+func TestResync_DepartedWriterBlocksNoReader(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		locks := engine(t, b)
+		open(t, s, locks, down)
+		held := acquire(t, locks, "k")
+		writer := driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), TTL: time.Second}
+		writer.Turn = driver.NewTurn("0123456789abcdef", writer)
+		if _, err := b.Acquire(t.Context(), writer); !errors.Is(err, core.ErrNotAcquired) {
+			t.Fatal(err)
+		}
+		release(t, held)
+		s.set("", none)
+		wantState(t, locks, "", "closed")
+		release(t, acquire(t, locks, "k", core.WithShared()))
+	})
+}
+
+func TestResync_ExpiredHold(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		locks := engine(t, b)
+		if _, err := b.Acquire(t.Context(), driver.Hold{Key: driver.Key{Name: "k"}, Owner: "me", TTL: time.Second}); err != nil {
+			t.Fatal(err)
+		}
+		open(t, s, locks, down)
+		time.Sleep(time.Second)
+		s.restart()
+		s.set("", none)
+		began := time.Now()
+		wantState(t, locks, "", "closed")
+		if took := time.Since(began); took > 3*time.Second {
+			t.Errorf("it took %v", took)
+		}
+		release(t, acquire(t, locks, "k"))
+	})
+}
+
+func TestResync_StoresLeasesAfterOtherEngineClosed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		one, two, elsewhere := engine(t, b), engine(t, b), engine(t, s)
+		open(t, s, one, down)
+		lease := acquire(t, two, "k")
+		if err := one.Close(t.Context()); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(3 * time.Second)
+		s.set("", none)
+		time.Sleep(3 * time.Second)
+		if _, err := elsewhere.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
+			t.Errorf("the key is held, and another process gets %v", err)
+		}
+		release(t, lease)
+	})
+}
+
+func TestResync_SendsReleasesAfterOtherEngineClosed(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		one, two := engine(t, b), engine(t, b)
+		lease := acquire(t, two, "k", core.WithTTL(time.Hour))
+		open(t, s, one, down)
+		release(t, lease)
+		one.Close(t.Context())
+		one.Close(t.Context()) // as a deferred one would
+		time.Sleep(3 * time.Second)
+		s.set("", none)
+		release(t, acquire(t, engine(t, s), "k", core.WithWait(10*time.Second)))
+	})
+}
+
+// The server has recovered but does not have the lease yet. If it granted the key to another engine
+// of this process, that grant would be void and the lease lost for nothing.
+func TestResync_DeferredLeaseExcludesOwnProcess(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		one, two := engine(t, b), engine(t, b)
+		s.set("", down)
+		lease := acquire(t, one, "k")
+		wantState(t, one, "", "open")
+		s.set("k", migrating)
+		s.set("", none)
+		wantState(t, one, "", "closed")
+		s.set("k", none)
+		wantBusy(t, two, "k")
+		if err := lease.Extend(t.Context(), time.Minute); err != nil {
+			t.Error(err)
+		}
+		release(t, lease)
+	})
+}
+
+func TestProbe_RejectedTTLIsNoRecovery(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(brief{s}), core.WithTTL(briefTTL))
+		open(t, s, locks, down)
+		time.Sleep(5 * time.Second)
+		if state := states(locks)[""]; state == "closed" {
+			t.Errorf("the breaker is %s", state)
+		}
+		s.set("", none)
+		wantState(t, locks, "", "closed")
+	})
+}
+
+// All calls wait for the resync. It must be short for a distant server, and must finish for an
+// overloaded one.
+func TestResync_ManyLeases(t *testing.T) {
+	for name, c := range map[string]struct{ rtt, each, limit time.Duration }{
+		"far away":   {rtt: 40 * time.Millisecond, limit: 500 * time.Millisecond},
+		"overloaded": {each: 500 * time.Microsecond, limit: 7 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				s := newStore()
+				there := &lagging{Backend: s, rtt: c.rtt, each: c.each, timeout: 90 * time.Millisecond}
+				locks, elsewhere := engine(t, fallback.Wrap(there), core.WithTTL(time.Hour)), engine(t, s)
+				open(t, s, locks, down)
+				leases := make([]*core.Lease, 3000)
+				for i := range leases {
+					leases[i] = acquire(t, locks, fmt.Sprint(i))
+				}
+				s.set("", none)
+				for calls := s.count(); s.count() < calls+64; {
+					time.Sleep(time.Millisecond)
+				}
+				began := time.Now()
+				wantState(t, locks, "", "closed")
+				if took := time.Since(began); took > c.limit {
+					t.Errorf("it took %v, want %v at most", took, c.limit)
+				}
+				for _, lease := range leases {
+					if _, err := elsewhere.Acquire(t.Context(), lease.Key()); !errors.Is(err, core.ErrNotAcquired) {
+						t.Fatalf("another process requests %s: %v", lease.Key(), err)
+					}
+					release(t, lease)
+				}
+			})
+		})
+	}
+}
+
+// A RedLock waits a quarter of the TTL for its nodes, so a much shorter probe would fail where real
+// locks work.
+func TestProbe_UsesLongestAllowedTTL(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(&lagging{Backend: brief{s}, rtt: briefTTL / 10, timeout: time.Second}), core.WithTTL(briefTTL))
+		open(t, s, locks, none)
+		wantState(t, locks, "", "closed")
+	})
+}
+
+// lagging takes two round trips per grant, plus some time for each grant in flight. Like a RedLock,
+// it gives up after a quarter of the TTL or after its timeout.
+type lagging struct {
+	core.Backend
+	rtt, each, timeout time.Duration
+	inFlight           atomic.Int64
+}
+
+func (l *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, err := l.Backend.Acquire(ctx, h)
+	if err != nil {
+		return grant, err
+	}
+	takes := 2*l.rtt + l.each*time.Duration(l.inFlight.Add(1))
+	defer l.inFlight.Add(-1)
+	if time.Sleep(takes); takes > min(h.TTL/4, l.timeout) {
+		return driver.Grant{}, driver.ErrUnavailable
+	}
+	return grant, nil
+}
+
+// Other processes can take the key after recovery, so a lease that the server rejects cannot
+// continue.
+func TestResync_RefusedLeaseIsLost(t *testing.T) {
+	for refusal, ttl := range map[error]time.Duration{core.ErrInvalidOption: time.Hour, core.ErrDenied: briefTTL, core.ErrConflict: briefTTL} {
+		bubble(t, func(t *testing.T) {
+			s := newStore()
+			locks := engine(t, fallback.Wrap(brief{s}, fallback.WithOnDegraded(func(d fallback.Degradation) {
+				if d.What == fallback.TakenElsewhere {
+					t.Errorf("nobody has taken %s", d.Key)
+				}
+			})), core.WithTTL(briefTTL))
+			open(t, s, locks, down)
+			refused, other := acquire(t, locks, "refused", core.WithTTL(ttl)), acquire(t, locks, "other")
+			s.set("refused", map[error]fault{core.ErrDenied: denied, core.ErrConflict: wrongType}[refusal])
+			s.set("", none)
+			wantState(t, locks, "", "closed")
+			synctest.Wait()
+			if cause := context.Cause(refused.Context()); !errors.Is(cause, core.ErrLost) || !errors.Is(cause, refusal) {
+				t.Errorf("its context has ended with %v, want that it is lost for %v", cause, refusal)
+			}
+			_ = refused.Release(t.Context())
+			release(t, other)
+		})
+	}
+}

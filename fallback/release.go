@@ -1,0 +1,158 @@
+package fallback
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/latchkit/latchkit/core/driver"
+)
+
+const (
+	// bestEffortTimeout is how long Release waits for a node whose breaker is open.
+	bestEffortTimeout = 50 * time.Millisecond
+	// largeResult is the size above which even a healthy server may be too slow to accept a result.
+	largeResult = 64 << 10
+)
+
+// release is one call of Release, after its local half.
+type release struct {
+	node  *node
+	hold  driver.Hold
+	after driver.After
+
+	isRetry     bool // the engine is repeating a completion that it could not store
+	breakerOpen bool
+	localOnly   bool // the remote backend never granted the hold
+	unsynced    bool // the remote backend may not have the hold
+
+	othersWait bool // the result so far
+	err        error
+}
+
+// completes reports whether the key is to stay blocked because its work is done.
+func (r *release) completes() bool { return r.after.Keep > 0 }
+
+// Release implements [driver.Backend]. It returns [driver.ErrLater] for a completion that cannot
+// be stored yet, and the engine repeats the call until it can.
+func (b *backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
+	// Release waits for a resync, however long that takes. Otherwise it would not learn that another
+	// process has its key, and would leave the key locked if this process exits.
+	n := b.lockSyncedNode(h.Key)
+	return b.releaseAndUnlock(ctx, &release{node: n, hold: h, after: after, isRetry: after.Late, breakerOpen: n.breakerOpen()})
+}
+
+// releaseAndUnlock does the local half of r, unlocks b.mu, and does the remote half.
+func (b *backend) releaseAndUnlock(ctx context.Context, r *release) (others bool, err error) {
+	own := b.findLocked(r.hold)
+	storedByResync := own != nil && own.completionStored
+	if r.isRetry && storedByResync && !r.breakerOpen {
+		b.removeLocked(own)
+		b.mu.Unlock()
+		return false, nil
+	}
+
+	b.releaseLocalLocked(ctx, r, own)
+	b.mu.Unlock()
+
+	switch {
+	case r.localOnly && !r.completes():
+		// The remote backend has nothing to free and nothing to store.
+	case !r.breakerOpen:
+		// Late stores the completion even if the backend does not have the hold.
+		r.after.Late = r.isRetry || r.completes() && r.unsynced
+		r.othersWait, r.err = b.releaseRemote(ctx, r.node, r.hold, r.after, false)
+	case !r.isRetry && !r.localOnly:
+		b.releaseBestEffort(ctx, r)
+	}
+
+	if r.mustRepeat() {
+		return r.othersWait, driver.ErrLater
+	}
+	return r.othersWait, r.err
+}
+
+// mustRepeat reports whether r is a completion that the remote backend does not have yet.
+func (r *release) mustRepeat() bool {
+	if !r.completes() {
+		return false
+	}
+
+	// The first refusal of a local hold's completion is not final. The key's remote holder may be
+	// an abandoned attempt that is being rolled back.
+	refusedOnce := r.localOnly && !r.isRetry && r.err != nil
+	return r.breakerOpen || refusedOnce
+}
+
+// releaseLocalLocked ends the hold in this process, and queues what the remote backend must learn.
+// own is nil if the hold is not tracked.
+func (b *backend) releaseLocalLocked(ctx context.Context, r *release, own *hold) {
+	_, failOpen := b.failOpen[r.hold.Owner]
+	delete(b.failOpen, r.hold.Owner)
+	r.localOnly = failOpen || own != nil && own.state == localOnly
+	r.unsynced = failOpen || own != nil && own.state != stored
+
+	if !failOpen {
+		r.othersWait, r.err = b.local.Release(ctx, r.hold, r.after)
+		if r.err != nil && r.breakerOpen {
+			r.after = driver.After{} // the hold had ended already, so nothing is stored
+		}
+	}
+
+	if r.completes() || r.breakerOpen && !r.localOnly {
+		b.queueReleaseLocked(r.node, r.hold, r.after)
+	} else {
+		b.removeLocked(own)
+	}
+}
+
+// releaseBestEffort sends r to a node whose breaker is open, and waits briefly. A server that is
+// out of memory still deletes keys, and this process may exit before the node recovers.
+func (b *backend) releaseBestEffort(ctx context.Context, r *release) {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		_, _ = b.releaseRemote(context.WithoutCancel(ctx), r.node, r.hold, r.after, false)
+	}()
+
+	select {
+	case <-done:
+	case <-time.After(bestEffortTimeout):
+	}
+}
+
+// releaseRemote releases h in the remote backend. byResync is set if the engine does not know of
+// this call and will repeat a completion itself.
+func (b *backend) releaseRemote(ctx context.Context, n *node, h driver.Hold, after driver.After, byResync bool) (others bool, err error) {
+	sent := time.Now()
+	others, err = b.remote.Release(ctx, h, after)
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if errors.Is(err, driver.ErrUnavailable) {
+		if len(after.Result) <= largeResult {
+			n.sampleLocked(sent, driver.Hold{}, err) // a release does not wait for replicas
+		}
+		return others, err
+	}
+
+	own := b.findLocked(h)
+	completionStored := err == nil && after.Keep > 0
+	switch {
+	case own != nil && completionStored && byResync:
+		own.completionStored = true
+	case n.breakerOpen() && !n.resyncing:
+		// Keep the record: calls are still served locally, and the resync sends it again.
+	default:
+		b.removeLocked(own)
+	}
+	return others, err
+}
+
+// rollBackLocked releases a remote grant that cannot be used. It does so after a delay, because
+// the release wakes the waiters, which would otherwise retry in a tight loop.
+func (b *backend) rollBackLocked(n *node, h driver.Hold) {
+	h.Turn = "" // the owner keeps its place in the wait queue
+	b.queueReleaseLocked(n, h, driver.After{})
+	n.resyncKeyLater(h.Key.String(), retryDelay)
+}

@@ -1,0 +1,98 @@
+package fallback_test
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/fallback"
+)
+
+func TestRelease_RemoteLeaseDuringOutage(t *testing.T) {
+	for name, f := range map[string]fault{"a full server frees at once": full, "a hung server is released after recovery": hung} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				s := newStore()
+				locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s)
+				lease := acquire(t, locks, "k")
+				open(t, s, locks, f)
+				began := time.Now()
+				release(t, lease)
+				if took := time.Since(began); took > 100*time.Millisecond {
+					t.Errorf("the release took %v", took)
+				}
+				release(t, acquire(t, locks, "k")) // it is free here
+				if f == hung {
+					s.set("", none)
+					wantState(t, locks, "", "closed")
+				}
+				synctest.Wait()
+				if info, err := elsewhere.Inspect(t.Context(), "k"); err != nil || info.Held {
+					t.Errorf("in the store it is %+v, %v", info, err)
+				}
+			})
+		})
+	}
+}
+
+// The server hangs while many locks are released, and recovers before those calls time out.
+func TestRelease_LateRepliesFreeMemory(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		var leases []*core.Lease
+		for i := range 2000 {
+			leases = append(leases, acquire(t, locks, fmt.Sprint("order:", i), core.WithTTL(time.Minute)))
+		}
+		open(t, s, locks, hung)
+		before := heap()
+		for _, lease := range leases {
+			go func() { _ = lease.Complete(t.Context(), make([]byte, 10<<10), 5*time.Second) }()
+		}
+		clear(leases)
+		time.Sleep(100 * time.Millisecond)
+		during := heap()
+		s.set("", none)
+		wantState(t, locks, "", "closed")
+		time.Sleep(time.Minute)
+		if after := heap(); after-before > (during-before)/20 {
+			t.Errorf("%d kB before, %d kB during, %d kB after", before>>10, during>>10, after>>10)
+		}
+		runtime.KeepAlive(locks)
+	})
+}
+
+// The resync takes seconds, and another process has taken every second key.
+func TestRelease_DuringResyncReportsLoss(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s.memory)
+		leases := make([]*core.Lease, 320)
+		for i := range leases {
+			leases[i] = acquire(t, locks, fmt.Sprint(i))
+		}
+		open(t, s, locks, down)
+		for i := 0; i < len(leases); i += 2 {
+			_ = elsewhere.ForceRelease(t.Context(), leases[i].Key())
+			acquire(t, elsewhere, leases[i].Key())
+		}
+		s.set("", slow)
+		wantState(t, locks, "", "half-open")
+		time.Sleep(3 * slowReply) // the probe takes two round trips
+		var all sync.WaitGroup
+		for i, lease := range leases {
+			all.Go(func() {
+				err, taken := lease.Release(t.Context()), i%2 == 0
+				if info, _ := elsewhere.Inspect(t.Context(), lease.Key()); errors.Is(err, core.ErrLost) != taken || info.Held != taken {
+					t.Errorf("taken elsewhere: %v; Release says %v; the key is held: %v", taken, err, info.Held)
+				}
+			})
+		}
+		all.Wait()
+	})
+}
