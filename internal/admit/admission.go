@@ -12,44 +12,59 @@ import (
 	"github.com/latchkit/latchkit/internal/stack"
 )
 
-// Admission is a request that was admitted, from Enter to Leave.
+// storeTimeout is how long a response waits for its stored copy to be written. After that the
+// engine keeps trying in the background.
+const storeTimeout = 100 * time.Millisecond
+
+var errDegraded = fmt.Errorf("%w: degraded locks are not allowed here", core.ErrUnavailable)
+
+// Admission is an admitted request and the leases it holds.
 type Admission struct {
 	guard  *Guard
-	outer  context.Context // the request's
-	ctx    context.Context
-	leases [2]*core.Lease     // on the first and the second of Guard.keys; nil where no lock was needed
-	end    context.CancelFunc // of a context that outlives the caller; nil when ctx does not
+	outer  context.Context    // the request's context
+	ctx    context.Context    // the handler's context
+	leases [2]*core.Lease     // for the two keys of Guard.keys; nil where no lock was needed
+	cancel context.CancelFunc // ends a detached context; nil if ctx is not detached
 }
 
-// Context is the one to handle the request under: that of the resource's lease, or the request's where no lock was needed.
-func (v *Admission) Context() context.Context { return v.ctx }
+// Context returns the context for the handler. It ends with the leases. If no lock was needed, it
+// is the request's own context.
+func (a *Admission) Context() context.Context { return a.ctx }
 
-// detach has the admission last when its caller goes, but not beyond the request's own deadline. Until stay is called it ends with
-// the request, for nobody is to wait for a lock in his name; stay returns false when he has gone before. Afterwards it ends
-// when a lock further out is lost while he is there.
-func (v *Admission) detach() (stay func() bool) {
-	ctx, cancel := context.WithCancelCause(context.WithoutCancel(v.outer))
-	v.ctx, v.end = ctx, func() { cancel(nil) }
-	if deadline, ok := v.outer.Deadline(); ok {
-		v.ctx, v.end = context.WithDeadline(ctx, deadline)
+// detach gives the admission a context that outlives the client but keeps the request's deadline.
+//
+// Until confirm is called the context still ends with the request, so that no lock is awaited for a
+// client that has left. confirm reports whether the client is still there. Afterwards the request's
+// context is followed only if it ends because an outer lock was lost.
+func (a *Admission) detach() (confirm func() bool) {
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.outer))
+	a.ctx, a.cancel = ctx, func() { cancel(nil) }
+	if deadline, ok := a.outer.Deadline(); ok {
+		a.ctx, a.cancel = context.WithDeadline(ctx, deadline)
 	}
-	var admitted atomic.Bool
-	context.AfterFunc(v.outer, func() {
-		if cause := context.Cause(v.outer); !admitted.Load() || isLoss(cause) {
+
+	var confirmed atomic.Bool
+	context.AfterFunc(a.outer, func() {
+		if cause := context.Cause(a.outer); !confirmed.Load() || isLoss(cause) {
 			cancel(cause)
 		}
 	})
+
 	return func() bool {
-		admitted.Store(true) // before the look at outer: if that has not ended yet, its end finds admitted set
-		return v.outer.Err() == nil
+		// Set the flag first: if outer is still alive below, its AfterFunc is sure to see the flag.
+		confirmed.Store(true)
+		return a.outer.Err() == nil
 	}
 }
 
-func (v *Admission) take(i int, key, fingerprint string) error {
-	if err := checkKey(key); err != nil { // with the operation, which may be the caller's path
+// acquire takes key as lease number i and puts the handler's context under it.
+func (a *Admission) acquire(i int, key, fingerprint string) error {
+	// Enter has checked the bare key, but the operation may have added the client's path to it.
+	if err := checkKey(key); err != nil {
 		return err
 	}
-	g := v.guard
+
+	g := a.guard
 	locker := g.Locker
 	if locker == nil {
 		locker = core.Default()
@@ -57,44 +72,52 @@ func (v *Admission) take(i int, key, fingerprint string) error {
 	if locker == nil {
 		return core.ErrNoLocker
 	}
-	opts := g.Acquire[:len(g.Acquire):len(g.Acquire)] // who appends, copies: the next request has the same
+
+	// Clip makes every append copy, because all requests share g.Acquire.
+	opts := slices.Clip(g.Acquire)
 	if fingerprint != "" {
 		opts = append(opts, core.WithFingerprint(fingerprint))
 	}
-	lease, err := locker.Acquire(v.ctx, key, opts...)
-	if busy := (*core.NotAcquiredError)(nil); g.RefuseDegraded && errors.As(err, &busy) && !busy.Completed && busy.Err == nil && isAway(locker) {
-		return errDegraded // who has it may be another request that is refused just now
+
+	lease, err := locker.Acquire(a.ctx, key, opts...)
+	if g.RefuseDegraded && isHeld(err) && hasOpenBreaker(locker) {
+		// The holder may be another request that is about to be rejected as degraded.
+		return errDegraded
 	}
 	if err != nil || lease == nil {
 		return err
 	}
-	v.leases[i] = lease
-	v.ctx = lease.Context()
+
+	a.leases[i], a.ctx = lease, lease.Context()
 	if g.RefuseDegraded && lease.Degraded() {
 		return errDegraded
 	}
 	return nil
 }
 
-// isAway tells whether a fallback stands in for the store, or for a node of it.
-func isAway(locker core.Locker) bool {
+// isHeld reports whether err says only that another holder has the key.
+func isHeld(err error) bool {
+	var held *core.NotAcquiredError
+	return errors.As(err, &held) && !held.Completed && held.Err == nil
+}
+
+// hasOpenBreaker reports whether a fallback is standing in for the backend or one of its nodes.
+func hasOpenBreaker(locker core.Locker) bool {
 	l, ok := locker.(interface{ Breakers() []core.Breaker })
 	return ok && slices.ContainsFunc(l.Breakers(), func(b core.Breaker) bool { return b.State != "closed" })
 }
 
-var errDegraded = fmt.Errorf("%w: a lock without its store is refused here", core.ErrUnavailable)
-
-// Lost is the Rejection on a handler that ended with err because a lease had ended under it: the answer is then "come again". It
-// is nil for any other error.
-func (v *Admission) Lost(err error) *Rejection {
-	if err = Loss(v.ctx, err); err == nil {
+// Lost returns the rejection for a handler that returned err because a lease ended. It returns nil
+// for any other error.
+func (a *Admission) Lost(err error) *Rejection {
+	if err = Loss(a.ctx, err); err == nil {
 		return nil
 	}
-	return v.guard.tell(v.outer, &Rejection{Reason: LeaseLost, Err: err})
+	return a.guard.finish(a.outer, &Rejection{Reason: LeaseLost, Err: err})
 }
 
-// Loss returns err, with what has ended ctx, if a handler returns it under ctx because a lease has ended: its own, or one that it
-// has taken by hand. Otherwise it returns nil.
+// Loss returns err, joined with the cause of ctx, if a handler running under ctx returned it because
+// a lease ended: the middleware's, or one that the handler took itself. Otherwise it returns nil.
 func Loss(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); errors.Is(err, context.Canceled) && isLoss(cause) {
 		return fmt.Errorf("%w: %w", cause, err)
@@ -107,43 +130,46 @@ func Loss(ctx context.Context, err error) error {
 
 func isLoss(err error) bool { return isAny(err, core.ErrLost, core.ErrMaxHold, core.ErrClosed) }
 
-// patience is how long an answer waits until it is stored for those who ask again.
-const patience = 100 * time.Millisecond
-
-// Leave ends the admission. After a success the first key is kept, for the Cooldown or with the answer; a nil answer is one that
-// cannot be given again. All else is free.
+// Leave ends the admission. After a success the first key is kept, for the cooldown or with the
+// response; a nil response cannot be replayed. All other keys are freed.
 //
-// It works when the caller has gone. What can go wrong here concerns the keys only: the handler has run, and its answer stands.
-func (v *Admission) Leave(success bool, answer []byte) {
-	if v.end != nil {
-		defer v.end()
+// It works after the client has left. It returns no error, because the handler has run and its
+// response stands whatever happens to the keys.
+func (a *Admission) Leave(success bool, response []byte) {
+	if a.cancel != nil {
+		defer a.cancel()
 	}
-	if !success || v.guard.Replay == 0 {
-		v.leave(success, nil, v.guard.Cooldown)
+	if !success || a.guard.Replay == 0 {
+		a.releaseLeases(success, nil, a.guard.Cooldown)
 		return
 	}
-	if answer == nil || len(answer) > core.MaxResult {
-		answer = []byte{} // what is not nil is kept also when the lease was lost
+
+	// Only a non-nil result is still stored after the lease was lost.
+	if response == nil || len(response) > core.MaxResult {
+		response = []byte{}
 	}
-	left := make(chan struct{})
-	stack.Go(func() { // a tenth of a request's time, so the others do without
-		defer close(left)
-		v.leave(true, answer, v.guard.Replay)
+
+	// The goroutine costs a tenth of a request's time, so only this path has one.
+	stored := make(chan struct{})
+	stack.Go(func() {
+		defer close(stored)
+		a.releaseLeases(true, response, a.guard.Replay)
 	})
 	select {
-	case <-left:
-	case <-time.After(patience): // the engine goes on by itself
+	case <-stored:
+	case <-time.After(storeTimeout):
 	}
 }
 
-func (v *Admission) leave(success bool, answer []byte, keep time.Duration) {
-	for i := len(v.leases) - 1; i >= 0; i-- { // who waits for the first needs the others next
-		if i == 0 && success && keep > 0 {
-			_ = v.leases[i].Complete(v.outer, answer, keep)
-			return
-		}
-		if err := v.leases[i].Release(v.outer); errors.Is(err, core.ErrLost) {
-			success = false // somebody else may have been at work meanwhile
-		}
+// releaseLeases releases in reverse order, because a waiter for the first key needs the second next.
+func (a *Admission) releaseLeases(success bool, response []byte, keep time.Duration) {
+	if err := a.leases[1].Release(a.outer); errors.Is(err, core.ErrLost) {
+		success = false // another request may have changed the resource meanwhile
 	}
+
+	if success && keep > 0 {
+		_ = a.leases[0].Complete(a.outer, response, keep)
+		return
+	}
+	_ = a.leases[0].Release(a.outer)
 }

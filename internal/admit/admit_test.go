@@ -61,7 +61,7 @@ func TestClassify(t *testing.T) {
 		{"busy, wrapped", live, fmt.Errorf("x: %w", busy), Busy},
 		{"busy by a Locker's own error", live, core.ErrNotAcquired, Busy},
 		{"completed", live, &core.NotAcquiredError{Completed: true}, Completed},
-		{"busy, and the caller has gone meanwhile", gone, busy, Busy},
+		{"busy, and the client has left meanwhile", gone, busy, Busy},
 		{"gone", gone, fmt.Errorf("%w: %w", core.ErrNotAcquired, context.Canceled), Gone},
 		{"the server shuts down", shutdown, fmt.Errorf("%w: %w", core.ErrNotAcquired, context.Canceled), Deadline},
 		{"deadline", late, fmt.Errorf("%w: %w", core.ErrNotAcquired, context.DeadlineExceeded), Deadline},
@@ -71,7 +71,7 @@ func TestClassify(t *testing.T) {
 		{"quarantine", live, fmt.Errorf("x: %w", &core.QuarantineError{RetryAfter: time.Minute}), Unavailable},
 		{"closed", live, core.ErrClosed, Unavailable},
 		{"too many", live, core.ErrTooManyWaiters, Unavailable},
-		{"re-entry of a lost lease", live, core.ErrLost, Unavailable},
+		{"reentry into a lost lease", live, core.ErrLost, Unavailable},
 		{"conflict", live, core.ErrConflict, Misuse},
 		{"option", live, core.ErrInvalidOption, Misuse},
 		{"denied", live, core.ErrDenied, Misuse},
@@ -89,7 +89,7 @@ func TestClassify(t *testing.T) {
 	}
 }
 
-// A key function's error is the client's mistake whatever it is, and not shown.
+// Any error of a key function is the client's fault, and its text is not shown.
 func TestRefuseKey(t *testing.T) {
 	secret := errors.New("secret")
 	var g Guard
@@ -116,7 +116,7 @@ func TestLeave(t *testing.T) {
 		want    Reason // of the next; 0: admitted
 	}{
 		{"success", true, false, false, Completed},
-		{"success of a caller that has gone", true, false, true, Completed},
+		{"success after the client has left", true, false, true, Completed},
 		{"failure", false, false, false, 0},
 		{"lost", true, true, false, 0},
 	} {
@@ -150,9 +150,8 @@ func TestLeave(t *testing.T) {
 	}
 }
 
-// A Locker that keeps no memory of payments must not have the order itself kept instead: it may still be cancelled.
-// The work is done, whatever its answer weighs.
-func TestAnAnswerTooLargeToKeep(t *testing.T) {
+// The work counts as done even if its response cannot be stored.
+func TestLeave_ResponseTooLarge(t *testing.T) {
 	g := Guard{Locker: locktest.New(t), Replay: time.Minute}
 	admission, v := g.Enter(context.Background(), Request{Key: "submission"})
 	if v != nil {
@@ -164,7 +163,8 @@ func TestAnAnswerTooLargeToKeep(t *testing.T) {
 	}
 }
 
-func TestOnlyTheOperationIsRemembered(t *testing.T) {
+// If a Locker skips the operation's key, the cooldown must not fall on the resource instead.
+func TestCooldown_NeverOnResource(t *testing.T) {
 	locks := locktest.New(t)
 	g := Guard{Cooldown: time.Minute, Locker: core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
 		if key != "order:42" {
@@ -181,7 +181,7 @@ func TestOnlyTheOperationIsRemembered(t *testing.T) {
 	}
 }
 
-// Whatever the handler says of a lease that has ended, its own or another, the client may come again.
+// The client may retry when the handler reports the end of any lease.
 func TestLost(t *testing.T) {
 	locks := locktest.New(t)
 	ctx := context.Background()
@@ -192,7 +192,7 @@ func TestLost(t *testing.T) {
 	}
 	defer admission.Leave(false, nil)
 	if v := admission.Lost(context.Canceled); v != nil {
-		t.Errorf("a lease that lives: %+v", v)
+		t.Errorf("a live lease: %+v", v)
 	}
 	if v := admission.Lost(errors.Join(errors.New("other"), core.ErrMaxHold)); v == nil || v.Reason != LeaseLost {
 		t.Errorf("another lease: %+v", v)
@@ -214,8 +214,8 @@ func TestLost(t *testing.T) {
 	}
 }
 
-// Whoever reads cannot become a writer: no waiting would mend that, so the client is not told to come again.
-func TestAWriterWithinAReader(t *testing.T) {
+// A reader cannot become a writer, so the client is not advised to retry.
+func TestEnter_WriterInsideReader(t *testing.T) {
 	locks := locktest.New(t)
 	outer := Guard{Locker: locks, Acquire: []core.Option{core.WithShared()}}
 	admission, v := outer.Enter(t.Context(), Request{Key: "k"})
@@ -230,7 +230,7 @@ func TestAWriterWithinAReader(t *testing.T) {
 }
 
 // A Locker may append to the options it is given; requests must not write into each other's.
-func TestOptionsAreNotShared(t *testing.T) {
+func TestEnter_OptionsAreNotShared(t *testing.T) {
 	g := Guard{Acquire: make([]core.Option, 1, 8)}
 	g.Locker = core.LockerFunc(func(_ context.Context, _ string, opts ...core.Option) (*core.Lease, error) {
 		if cap(opts) != len(opts) {
@@ -242,7 +242,7 @@ func TestOptionsAreNotShared(t *testing.T) {
 	if v != nil {
 		t.Fatal(v)
 	}
-	admission.Leave(true, nil) // of a lock that was not needed
+	admission.Leave(true, nil) // no lock was needed
 }
 
 // slowClock is a context that ends a moment after its deadline, as any does.
@@ -253,7 +253,7 @@ type slowClock struct {
 
 func (c slowClock) Deadline() (time.Time, bool) { return c.deadline, true }
 
-func TestDeadlineOfADetachedVisit(t *testing.T) {
+func TestEnter_DetachedDeadline(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	g := Guard{Detached: true, Locker: core.LockerFunc(func(ctx context.Context, _ string, _ ...core.Option) (*core.Lease, error) {
@@ -265,7 +265,7 @@ func TestDeadlineOfADetachedVisit(t *testing.T) {
 	}
 }
 
-func TestEmptyKey(t *testing.T) {
+func TestEnter_EmptyKey(t *testing.T) {
 	if _, v := new(Guard).Enter(context.Background(), Request{}); v == nil || v.Reason != BadKey || !errors.Is(v, core.ErrInvalidKey) {
 		t.Errorf("%+v", v)
 	}

@@ -1,17 +1,19 @@
-// Package admit is what all adapters share: a key becomes a lease, or a rejection; a success becomes a kept answer, or a
-// cooldown. It knows no protocol. An adapter turns its request into a key and a rejection into a reply:
+// Package admit is the protocol-independent part of every adapter. It turns a key into a lease or
+// a [Rejection], and a handler's success into a stored response or a cooldown. An adapter reads the
+// key from its request and turns the rejection into a response:
 //
 //	admission, rejection := guard.Enter(ctx, admit.Request{Key: key, Operation: operation})
 //	if rejection != nil {
-//		return reply(rejection) // or rejection.Stored, the first answer
+//		return respond(rejection) // or replay rejection.Stored
 //	}
-//	success := false // a panic leaves it so
-//	defer func() { admission.Leave(success, answer) }()
+//	success := false // stays false if the handler panics
+//	defer func() { admission.Leave(success, response) }()
+//
 //	err := handle(admission.Context())
 //	if rejection := admission.Lost(err); rejection != nil {
-//		return reply(rejection)
+//		return respond(rejection)
 //	}
 //	success = err == nil
 //
-// For HTTP the package web does so, once for all frameworks: see web.Exchange.
+// Package web does this once for all HTTP frameworks; see web.Exchange.
 package admit

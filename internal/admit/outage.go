@@ -5,27 +5,31 @@ import (
 	"time"
 )
 
-// outageEvery is how often an outage that goes on is logged: a line for each request would be a second outage.
-const outageEvery = 10 * time.Second
+// outageLogInterval is how often a continuing outage is logged. One line per request would flood
+// the log.
+const outageLogInterval = 10 * time.Second
 
-// outages are those of the process: who reads its log learns of the store, not of each middleware.
-var outages outage
+// outages is shared by the whole process, because an outage concerns the backend and not one
+// middleware.
+var outages outageCounter
 
-// outage counts requests that were refused because their locks cannot be had.
-type outage struct {
-	mu     sync.Mutex
-	logged time.Time
-	since  int // refused since then
+// outageCounter counts requests that were rejected because no lock could be taken.
+type outageCounter struct {
+	mu       sync.Mutex
+	logged   time.Time
+	rejected int // since logged
 }
 
-// count counts one at now. It returns how many there are to log, 0 for not yet.
-func (o *outage) count(now time.Time) (n int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.since++
-	if now.Sub(o.logged).Abs() < outageEvery {
+// count records one rejection. It returns the number of rejections to log, or 0 if it is too early
+// for another line.
+func (c *outageCounter) count(now time.Time) (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+
+	c.rejected++
+	if now.Sub(c.logged).Abs() < outageLogInterval {
 		return 0
 	}
-	n, o.logged, o.since = o.since, now, 0
+	n, c.logged, c.rejected = c.rejected, now, 0
 	return n
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// An outage is in the log at once, with its cause, and then once in a while, however many requests it hits.
-func TestAnOutageIsLoggedNowAndThen(t *testing.T) {
+// An outage is logged at once with its cause, and then once per interval.
+func TestRefuse_LogsOutageAtBoundedRate(t *testing.T) {
 	var log bytes.Buffer
 	before, known := slog.Default(), outages.logged
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
@@ -21,21 +21,21 @@ func TestAnOutageIsLoggedNowAndThen(t *testing.T) {
 	t.Cleanup(func() { slog.SetDefault(before); outages.logged = known })
 
 	g := &Guard{}
-	away := fmt.Errorf("%w: connection refused", core.ErrUnavailable)
+	down := fmt.Errorf("%w: connection refused", core.ErrUnavailable)
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	for range 100 {
-		g.Refuse(context.Background(), away)
-		g.Refuse(late, fmt.Errorf("%w: %w", away, late.Err()))               // the request ended before the store gave up
-		g.Refuse(endedBy(nil), fmt.Errorf("%w: %w", away, context.Canceled)) // or its caller went
-		g.Refuse(late, &core.NotAcquiredError{Key: "k", Err: late.Err()})    // of a busy key
+		g.Refuse(context.Background(), down)
+		g.Refuse(late, fmt.Errorf("%w: %w", down, late.Err()))               // the request ended before the backend call
+		g.Refuse(endedBy(nil), fmt.Errorf("%w: %w", down, context.Canceled)) // or its client left
+		g.Refuse(late, &core.NotAcquiredError{Key: "k", Err: late.Err()})    // a busy key is no outage
 		g.Refuse(context.Background(), &core.NotAcquiredError{Key: "k"})
 	}
 	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "requests=1 ") ||
 		!strings.Contains(text, "connection refused") || !strings.Contains(text, "level=WARN") || !strings.Contains(text, "next=") {
-		t.Errorf("a hundred refusals are told as\n%s", text)
+		t.Errorf("want one warning, got\n%s", text)
 	}
-	if n := outages.count(time.Now().Add(outageEvery)); n != 300 {
-		t.Errorf("after a while %d are told of, want the 299 and this one", n)
+	if n := outages.count(time.Now().Add(outageLogInterval)); n != 300 {
+		t.Errorf("the next line counts %d requests, want 300", n)
 	}
 }

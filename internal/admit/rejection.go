@@ -9,157 +9,186 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// Reason is a row of the table of replies.
+// Reason says why a request was rejected. Each adapter maps it to a status of its protocol.
 type Reason uint8
 
-// The rows. What each becomes on the wire is the adapter's.
+// The reasons for a Rejection.
 const (
 	Busy        Reason = iota + 1 // another request holds the key
-	Completed                     // a request has succeeded, and repetitions are turned away
-	Mismatch                      // the key belongs to another request
-	BadKey                        // the key is missing, malformed or repeated; a key function's error
-	TooLarge                      // the body that holds the key is over the cap
-	Unavailable                   // the backend is down or closed, or too many wait
-	Deadline                      // the wait was ended by a deadline of the server
-	Gone                          // the caller went away while it waited
-	Misuse                        // an error of the programmer or the set-up; logged
-	LeaseLost                     // the lease ended under the handler
+	Completed                     // a request has succeeded, and duplicates are rejected
+	Mismatch                      // the key was used for a different request
+	BadKey                        // the key is missing, malformed or ambiguous, or its function failed
+	TooLarge                      // the body that holds the key is over the limit
+	Unavailable                   // the backend is down or closed, or there are too many waiters
+	Deadline                      // a deadline ended the wait
+	Gone                          // the client left while it waited
+	Misuse                        // a programming or configuration error; logged
+	LeaseLost                     // the lease ended while the handler ran
 )
 
-func (r Reason) String() string {
-	names := [...]string{"", "busy", "completed", "mismatch", "bad key", "too large", "unavailable", "deadline", "gone", "misuse", "lease lost"}
-	return names[min(int(r), len(names)-1)]
+var reasonNames = [...]string{
+	Busy:        "busy",
+	Completed:   "completed",
+	Mismatch:    "mismatch",
+	BadKey:      "bad key",
+	TooLarge:    "too large",
+	Unavailable: "unavailable",
+	Deadline:    "deadline",
+	Gone:        "gone",
+	Misuse:      "misuse",
+	LeaseLost:   "lease lost",
 }
 
-// passing tells whether it makes sense to come again with the same request.
-func (r Reason) passing() bool {
-	return r == Busy || r == Completed || r == Unavailable || r == Deadline || r == LeaseLost
+func (r Reason) String() string { return reasonNames[min(int(r), len(reasonNames)-1)] }
+
+// isTemporary reports whether the same request may be admitted later.
+func (r Reason) isTemporary() bool {
+	switch r {
+	case Busy, Completed, Unavailable, Deadline, LeaseLost:
+		return true
+	default:
+		return false
+	}
 }
 
-// Rejection is why a request was not admitted, or what became of it when its lease was lost. It is an error, so that it
-// can travel as one.
+// Rejection says why a request was not admitted, or why its handler could not finish.
 type Rejection struct {
 	Reason Reason
-	// RetryAfter is when to come again, exactly; 0: no advice.
+	// RetryAfter is the unrounded delay before a retry. 0 means no advice.
 	RetryAfter time.Duration
-	// Err is the reason, for errors.Is and errors.As. Its text is not for the caller: see Text.
+	// Err is the cause, for errors.Is and errors.As. Its text is not for the client; see Text.
 	Err error
-	// Stored is the first answer, as it was given to Leave, when it is to be given again.
+	// Stored is the first request's response, if it is to be replayed.
 	Stored []byte
 }
 
-// Error is for logs.
-func (v *Rejection) Error() string { return v.Reason.String() + ": " + v.Err.Error() }
+// Error returns text for logs.
+func (r *Rejection) Error() string { return r.Reason.String() + ": " + r.Err.Error() }
 
-// Unwrap gives the reason.
-func (v *Rejection) Unwrap() error { return v.Err }
+// Unwrap returns the cause.
+func (r *Rejection) Unwrap() error { return r.Err }
 
-// Text is what may be shown to the caller beside the Reason: our own words only. It is empty where the Reason says it all.
-func (v *Rejection) Text() string {
+// Text returns a detail that is safe to show to the client, or "" if the Reason says it all.
+func (r *Rejection) Text() string {
 	var key *KeyError
-	if errors.As(v.Err, &key) && (v.Reason == BadKey || v.Reason == TooLarge) {
+	if errors.As(r.Err, &key) && (r.Reason == BadKey || r.Reason == TooLarge) {
 		return key.Text
 	}
 	return ""
 }
 
-// compare looks whose key it is that a request did not get: that of the same one, whose answer is then given again, or another's.
-func (v *Rejection) compare(fingerprint string) {
+// compareFingerprint checks which request has the key. A retry of that request gets its stored
+// response, and any other request is a Mismatch.
+func (r *Rejection) compareFingerprint(fingerprint string) {
 	var held *core.NotAcquiredError
-	if !errors.As(v.Err, &held) || v.Reason != Busy && v.Reason != Completed {
+	isTaken := r.Reason == Busy || r.Reason == Completed
+	if !isTaken || !errors.As(r.Err, &held) {
 		return
 	}
+
 	if held.Fingerprint != "" && held.Fingerprint != fingerprint {
-		v.Reason, v.RetryAfter = Mismatch, 0
+		r.Reason, r.RetryAfter = Mismatch, 0
 		return
 	}
-	v.Stored = held.Result
+	r.Stored = held.Result
 }
 
-// log tells of what only the people who run the service can mend.
-func (v *Rejection) log(ctx context.Context) {
+// log reports the rejections that only the service's operators can fix.
+func (r *Rejection) log(ctx context.Context) {
+	// A request may end before the backend call times out. That is an outage too.
+	endedInOutage := (r.Reason == Deadline || r.Reason == Gone) && errors.Is(r.Err, core.ErrUnavailable)
+
 	switch {
-	case v.Reason == Misuse:
-		slog.ErrorContext(ctx, "latchkit: request refused by a mistake in the program or its set-up", "error", v.Err)
-	case v.Reason == Unavailable, (v.Reason == Deadline || v.Reason == Gone) && errors.Is(v.Err, core.ErrUnavailable): // before the store has given up
+	case r.Reason == Misuse:
+		slog.ErrorContext(ctx, "latchkit: request refused because of a programming or configuration error", "error", r.Err)
+	case r.Reason == Unavailable, endedInOutage:
 		if n := outages.count(time.Now()); n > 0 {
-			slog.WarnContext(ctx, "latchkit: requests are refused, because no lock can be taken", "requests", n, "error", v.Err,
-				"next", v.next())
+			slog.WarnContext(ctx, "latchkit: requests are refused, because no lock can be taken",
+				"requests", n, "error", r.Err, "next", r.outageHint())
 		}
 	}
 }
 
-// next says what to look at in an outage.
-func (v *Rejection) next() string {
+// outageHint returns what an operator should check.
+func (r *Rejection) outageHint() string {
 	switch {
-	case isAny(v.Err, core.ErrTooManyWaiters):
-		return "too many requests wait for one key: lockctl show tells who has it"
-	case isAny(v.Err, core.ErrClosed):
-		return "the locks were closed before the server: call Shutdown of the server first"
+	case errors.Is(r.Err, core.ErrTooManyWaiters):
+		return "too many requests are waiting for one key: find its holder with lockctl show"
+	case errors.Is(r.Err, core.ErrClosed):
+		return "the locks were closed before the server: call the server's Shutdown first"
 	default:
-		return "see whether Redis is up, reachable, writable and not full"
+		return "check that Redis is up, reachable, writable and not full"
 	}
 }
 
-// classify says in which Reason an error of Acquire under ctx belongs. Anything it does not know is Misuse: a Locker that
-// fails in its own way must not look like a busy key, or like an outage that passes.
+// classify finds the Reason for an error of Acquire under ctx. An unknown error is Misuse, so that
+// a custom Locker's own failure looks neither like a busy key nor like a temporary outage.
 func classify(ctx context.Context, err error) *Rejection {
-	if v := ended(ctx, err); v != nil {
-		return v
+	if r := classifyContextError(ctx, err); r != nil {
+		return r
 	}
+
 	var key *KeyError
 	if errors.As(err, &key) {
 		return &Rejection{Reason: key.Reason, Err: err}
 	}
+
+	// With ErrInvalidOption the holder is the request itself: a reader that wants to write.
 	var held *core.NotAcquiredError
-	if errors.As(err, &held) && !errors.Is(err, core.ErrInvalidOption) { // who reads and wants to write waits for himself
-		row := Busy
+	if errors.As(err, &held) && !errors.Is(err, core.ErrInvalidOption) {
+		reason := Busy
 		if held.Completed {
-			row = Completed
+			reason = Completed
 		}
-		return &Rejection{Reason: row, RetryAfter: held.RetryAfter, Err: err}
+		return &Rejection{Reason: reason, RetryAfter: held.RetryAfter, Err: err}
 	}
+
 	var quarantine *core.QuarantineError
 	if errors.As(err, &quarantine) {
 		return &Rejection{Reason: Unavailable, RetryAfter: quarantine.RetryAfter, Err: err}
 	}
+
 	switch {
 	case isAny(err, core.ErrConflict, core.ErrInvalidOption, core.ErrDenied, core.ErrNoLocker):
 		return &Rejection{Reason: Misuse, Err: err}
-	case isAny(err, core.ErrNotAcquired):
+	case errors.Is(err, core.ErrNotAcquired):
 		return &Rejection{Reason: Busy, Err: err}
-	case isAny(err, core.ErrInvalidKey):
+	case errors.Is(err, core.ErrInvalidKey):
 		return &Rejection{Reason: BadKey, Err: err}
-	case isAny(err, core.ErrUnavailable, core.ErrClosed, core.ErrTooManyWaiters, core.ErrLost, core.ErrReleased,
-		core.ErrNotHeld, core.ErrMaxHold):
-		// The last four: the request runs under a lease of the same key that has ended.
+	case isAny(err, core.ErrUnavailable, core.ErrClosed, core.ErrTooManyWaiters):
+		return &Rejection{Reason: Unavailable, Err: err}
+	case isAny(err, core.ErrLost, core.ErrReleased, core.ErrNotHeld, core.ErrMaxHold):
+		// The request runs under a lease on the same key, and that lease has ended.
 		return &Rejection{Reason: Unavailable, Err: err}
 	default:
 		return &Rejection{Reason: Misuse, Err: err}
 	}
 }
 
-// ended is the Rejection when it was ctx that ended the wait. An error that merely contains a timeout of the backend's
-// is not that, so ctx itself must have ended.
-func ended(ctx context.Context, err error) *Rejection {
-	cause := ctx.Err()
-	if cause == nil || !isAny(err, cause, context.Cause(ctx)) {
+// classifyContextError returns the Rejection for a wait that ctx ended, and nil otherwise. ctx
+// itself must have ended, because a backend's timeout also wraps a context error.
+func classifyContextError(ctx context.Context, err error) *Rejection {
+	ended := ctx.Err()
+	if ended == nil || !isAny(err, ended, context.Cause(ctx)) {
 		return nil
 	}
-	if lost := Loss(ctx, err); lost != nil { // of a lock further out; under this one nothing has run
+
+	// An outer lock was lost. Nothing has run under this one.
+	if lost := Loss(ctx, err); lost != nil {
 		return &Rejection{Reason: Unavailable, Err: lost}
 	}
-	// A server that cancels for a reason of its own (it shuts down) says so by a cause; a caller that has gone
-	// leaves none. The former still gets an answer.
-	if errors.Is(cause, context.Canceled) && context.Cause(ctx) == cause {
+
+	// A server that cancels a request, for example to shut down, gives a cause, and its client
+	// still needs a response. A client that leaves gives none.
+	if errors.Is(ended, context.Canceled) && context.Cause(ctx) == ended {
 		return &Rejection{Reason: Gone, Err: err}
 	}
 	return &Rejection{Reason: Deadline, Err: err}
 }
 
 func isAny(err error, targets ...error) bool {
-	for _, t := range targets {
-		if errors.Is(err, t) {
+	for _, target := range targets {
+		if errors.Is(err, target) {
 			return true
 		}
 	}

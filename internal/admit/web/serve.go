@@ -88,7 +88,7 @@ func (s *Settings) request(r *http.Request, x Exchange) (request admit.Request, 
 		if request.Operation = x.Route(); request.Operation == "" {
 			return request, admit.NotDeclared("a route")
 		}
-	case s.Remembers():
+	case s.HasCooldown():
 		request.Operation = operation(r, x.Route())
 	}
 	return request, nil
