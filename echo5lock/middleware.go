@@ -36,7 +36,7 @@ func Lease(c *echo.Context) (*core.Lease, bool) {
 
 type middleware struct {
 	web.Settings
-	key       KeyFunc
+	keyFuncs
 	skip      func(*echo.Context) bool
 	onError   func(*echo.Context, error) error
 	isSuccess func(*echo.Context, error) bool
@@ -44,7 +44,7 @@ type middleware struct {
 
 func newMiddleware(key KeyFunc, opts []Option) *middleware {
 	admit.RequireFunc("echo5lock.By", key)
-	m := &middleware{Settings: web.Defaults(), key: key}
+	m := &middleware{Settings: web.Defaults(), keyFuncs: keyFuncs{key: key}}
 	for _, o := range opts {
 		o(m)
 	}
@@ -83,8 +83,6 @@ type exchange struct {
 	next echo.HandlerFunc
 	err  error // the handler's
 }
-
-func (x *exchange) Key() (string, error) { return x.key(x.c) }
 
 // Route takes the method from the route: that of the request may be any, as the client likes.
 func (x *exchange) Route() string {

@@ -35,7 +35,7 @@ func Lease(c *gin.Context) (*core.Lease, bool) {
 
 type middleware struct {
 	web.Settings
-	key       KeyFunc
+	keyFuncs
 	skip      func(*gin.Context) bool
 	onError   func(*gin.Context, error)
 	isSuccess func(*gin.Context) bool
@@ -43,7 +43,7 @@ type middleware struct {
 
 func newMiddleware(key KeyFunc, opts []Option) *middleware {
 	admit.RequireFunc("ginlock.By", key)
-	m := &middleware{Settings: web.Defaults(), key: key}
+	m := &middleware{Settings: web.Defaults(), keyFuncs: keyFuncs{key: key}}
 	for _, o := range opts {
 		o(m)
 	}
@@ -67,20 +67,6 @@ type exchange struct {
 }
 
 func (x *exchange) Route() string { return x.c.Request.Method + " " + x.c.FullPath() }
-
-func (x *exchange) Key() (string, error) {
-	if x.Replay > 0 { // which needs the body also where gin has read it before
-		if _, err := wholeBody(x.c); err != nil {
-			return "", err
-		}
-	}
-	return x.key(x.c)
-}
-
-var wholeBody = onBody(func(r *http.Request) (string, error) {
-	_, err := web.Body(r)
-	return "", err
-})
 
 // Handle runs the handlers. An error that was added while no body was written is left to an error middleware, which has not
 // answered yet.

@@ -49,6 +49,14 @@
 //
 // Status 413: the body in which the key stands is over the cap of WithMaxBody.
 //
+// # Body timeout
+//
+// Status 408: the body that the key or the fingerprint needs did not arrive within the server's ReadTimeout.
+//
+// # Unsupported media
+//
+// Status 415: the key cannot be read from a body of this type or encoding.
+//
 // # Unavailable
 //
 // Status 503 with Retry-After: the lock's backend is away or closed, too many wait, or the server's own deadline ended

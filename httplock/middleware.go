@@ -24,7 +24,7 @@ func ByParam(name string, opts ...Option) func(http.Handler) http.Handler {
 
 func newConfig(key KeyFunc, opts []Option) *config {
 	admit.RequireFunc("httplock.By", key)
-	c := &config{Settings: web.Defaults(), key: key}
+	c := &config{Settings: web.Defaults(), keyFuncs: keyFuncs{key: key}}
 	for _, o := range opts {
 		o(c)
 	}
@@ -50,8 +50,6 @@ type exchange struct {
 	next  http.Handler
 	outer *http.Request
 }
-
-func (x *exchange) Key() (string, error) { return x.key(x.outer) }
 
 func (x *exchange) Route() string { return x.outer.Pattern }
 

@@ -14,7 +14,7 @@ type Option func(*config)
 
 type config struct {
 	web.Settings
-	key       KeyFunc
+	keyFuncs
 	skip      func(*http.Request) bool
 	onError   func(http.ResponseWriter, *http.Request, error)
 	isSuccess func(*http.Request, int) bool

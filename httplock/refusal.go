@@ -17,13 +17,15 @@ const StatusClientGone = 499
 
 // The types of a Refusal. Each is the URL of its description.
 const (
-	TypeBusy        = types + "Busy"
-	TypeCompleted   = types + "Completed"
-	TypeMismatch    = types + "Mismatch"
-	TypeBadKey      = types + "Bad_key"
-	TypeTooLarge    = types + "Too_large"
-	TypeUnavailable = types + "Unavailable"
-	TypeInternal    = types + "Internal"
+	TypeBusy             = types + "Busy"
+	TypeCompleted        = types + "Completed"
+	TypeMismatch         = types + "Mismatch"
+	TypeBadKey           = types + "Bad_key"
+	TypeTooLarge         = types + "Too_large"
+	TypeBodyTimeout      = types + "Body_timeout"
+	TypeUnsupportedMedia = types + "Unsupported_media"
+	TypeUnavailable      = types + "Unavailable"
+	TypeInternal         = types + "Internal"
 	// TypeBlank says no more than the status does.
 	TypeBlank = "about:blank"
 
@@ -33,7 +35,7 @@ const (
 // Refusal is why a request was turned away, as the client is to see it. Error handlers get it as an error; through
 // errors.Is and errors.As the cause is found: core.ErrNotAcquired, core.ErrUnavailable, core.ErrInvalidKey, ...
 type Refusal struct {
-	// Status of the answer: 400, 409, 413, 422, 499, 500 or 503.
+	// Status of the answer: 400, 408, 409, 413, 415, 422, 499, 500 or 503.
 	Status int
 	// Type and Title are those of the problem (RFC 9457); Detail is more about this one, often empty. They repeat
 	// nothing that the client has sent, nor what went wrong inside.
@@ -112,6 +114,12 @@ var replies = map[admit.Reason]Refusal{
 		Title: "The request has no usable key"},
 	admit.TooLarge: {Status: http.StatusRequestEntityTooLarge, Type: TypeTooLarge,
 		Title: "The body is too large"},
+	admit.BodyTimeout: {Status: http.StatusRequestTimeout, Type: TypeBodyTimeout,
+		Title: "The body did not arrive in time"},
+	admit.UnsupportedMedia: {Status: http.StatusUnsupportedMediaType, Type: TypeUnsupportedMedia,
+		Title: "The key cannot be read from this kind of body"},
+	admit.Overloaded: {Status: http.StatusServiceUnavailable, Type: TypeUnavailable,
+		Title: "The resource cannot be locked now", Detail: "Too many requests are waiting."},
 	admit.Unavailable: {Status: http.StatusServiceUnavailable, Type: TypeUnavailable,
 		Title: "The resource cannot be locked now", Detail: "The request cannot be handled now."},
 	admit.LeaseLost: {Status: http.StatusServiceUnavailable, Type: TypeUnavailable,

@@ -20,26 +20,63 @@ var errDegraded = fmt.Errorf("%w: degraded locks are not allowed here", core.Err
 
 // Admission is an admitted request and the leases it holds.
 type Admission struct {
-	guard  *Guard
-	outer  context.Context    // the request's context
-	ctx    context.Context    // the handler's context
-	leases [2]*core.Lease     // for the two keys of Guard.keys; nil where no lock was needed
-	cancel context.CancelFunc // ends a detached context; nil if ctx is not detached
+	guard       *Guard
+	key         string // the first key of Guard.keys
+	fingerprint string
+	outer       context.Context    // the request's context
+	ctx         context.Context    // outer, detached if asked for, under the leases
+	handlerCtx  admissionContext   // ctx with the admission as a value
+	leases      [2]*core.Lease     // for the two keys of Guard.keys; nil where no lock was needed
+	cancel      context.CancelFunc // ends a detached context; nil if ctx is not detached
+
+	rejected atomic.Bool // see MarkRejected
+	outcome  Outcome
+	response []byte // not nil exactly if outcome is Success
 }
 
-// Context returns the context for the handler. It ends with the leases. If no lock was needed, it
-// is the request's own context.
-func (a *Admission) Context() context.Context { return a.ctx }
+// admissionContext is context.WithValue without the allocation.
+type admissionContext struct {
+	context.Context
+	admission *Admission
+}
 
-// detach gives the admission a context that outlives the client but keeps the request's deadline.
+type admissionKey struct{}
+
+func (c *admissionContext) Value(key any) any {
+	if key == (admissionKey{}) {
+		return c.admission
+	}
+	return c.Context.Value(key)
+}
+
+// admissionOf returns the innermost admission that ctx runs under, or nil.
+func admissionOf(ctx context.Context) *Admission {
+	a, _ := ctx.Value(admissionKey{}).(*Admission)
+	return a
+}
+
+// Context returns the context for the handler. It ends with the leases. If no lock was needed and
+// the handler is not detached, it is the request's own context.
+func (a *Admission) Context() context.Context {
+	if a.handlerCtx.Context == nil {
+		return a.outer
+	}
+	return &a.handlerCtx
+}
+
+// detach gives the admission a context that outlives the client and the client's deadline. A
+// deadline that the server has set still applies.
 //
-// Until confirm is called the context still ends with the request, so that no lock is awaited for a
-// client that has left. confirm reports whether the client is still there. Afterwards the request's
-// context is followed only if it ends because an outer lock was lost.
-func (a *Admission) detach() (confirm func() bool) {
+// Until confirm is called the context ends with the request, so that no lock is awaited for a client
+// that has left. confirm reports whether the client is still there. Afterwards the request's context
+// is followed only if it ends because an outer lock was lost.
+func (a *Admission) detach(clientDeadline time.Time) (confirm func() bool) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.outer))
 	a.ctx, a.cancel = ctx, func() { cancel(nil) }
-	if deadline, ok := a.outer.Deadline(); ok {
+
+	// A context shows only its earliest deadline, so any before the client's is the server's.
+	deadline, ok := a.outer.Deadline()
+	if ok && (clientDeadline.IsZero() || deadline.Before(clientDeadline)) {
 		a.ctx, a.cancel = context.WithDeadline(ctx, deadline)
 	}
 
@@ -107,8 +144,9 @@ func hasOpenBreaker(locker core.Locker) bool {
 	return ok && slices.ContainsFunc(l.Breakers(), func(b core.Breaker) bool { return b.State != "closed" })
 }
 
-// Lost returns the rejection for a handler that returned err because a lease ended. It returns nil
-// for any other error.
+// Lost returns the rejection for a handler that returned err because a lease ended.
+//
+// Deprecated: use Conclude.
 func (a *Admission) Lost(err error) *Rejection {
 	if err = Loss(a.ctx, err); err == nil {
 		return nil
@@ -116,58 +154,59 @@ func (a *Admission) Lost(err error) *Rejection {
 	return a.guard.finish(a.outer, &Rejection{Reason: LeaseLost, Err: err})
 }
 
-// Loss returns err, joined with the cause of ctx, if a handler running under ctx returned it because
-// a lease ended: the middleware's, or one that the handler took itself. Otherwise it returns nil.
-func Loss(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); errors.Is(err, context.Canceled) && isLoss(cause) {
-		return fmt.Errorf("%w: %w", cause, err)
-	}
-	if isLoss(err) {
-		return err
-	}
-	return nil
+// Leave is Conclude and Release in one.
+//
+// Deprecated: use those.
+func (a *Admission) Leave(success bool, response []byte) {
+	a.Conclude(Report{Reply: OKReply, Accepted: success, Encode: func() []byte { return response }})
+	a.Release()
 }
 
-func isLoss(err error) bool { return isAny(err, core.ErrLost, core.ErrMaxHold, core.ErrClosed) }
-
-// Leave ends the admission. After a success the first key is kept, for the cooldown or with the
-// response; a nil response cannot be replayed. All other keys are freed.
+// Release ends the admission. After a success the first key is kept, for the cooldown or for replay.
+// All other keys are freed.
 //
 // It works after the client has left. It returns no error, because the handler has run and its
 // response stands whatever happens to the keys.
-func (a *Admission) Leave(success bool, response []byte) {
+func (a *Admission) Release() {
 	if a.cancel != nil {
 		defer a.cancel()
 	}
-	if !success || a.guard.Replay == 0 {
-		a.releaseLeases(success, nil, a.guard.Cooldown)
-		return
-	}
 
-	// Only a non-nil result is still stored after the lease was lost.
-	if response == nil || len(response) > core.MaxResult {
-		response = []byte{}
+	switch {
+	case a.outcome == Failure:
+		a.releaseLeases(nil, 0)
+	case a.guard.Replay == 0:
+		a.releaseLeases(nil, a.guard.Cooldown)
+	case a.outcome == SuccessWithoutResponse:
+		a.store([]byte{}) // only a result that is not nil is still stored after the lease was lost
+	default:
+		a.store(a.response)
 	}
+}
 
-	// The goroutine costs a tenth of a request's time, so only this path has one.
+// store releases the leases and stores response, but waits no longer than storeTimeout. Its
+// goroutine costs a tenth of a request's time, so the other paths do without.
+func (a *Admission) store(response []byte) {
 	stored := make(chan struct{})
 	stack.Go(func() {
 		defer close(stored)
-		a.releaseLeases(true, response, a.guard.Replay)
+		a.releaseLeases(response, a.guard.Replay)
 	})
+
 	select {
 	case <-stored:
 	case <-time.After(storeTimeout):
 	}
 }
 
-// releaseLeases releases in reverse order, because a waiter for the first key needs the second next.
-func (a *Admission) releaseLeases(success bool, response []byte, keep time.Duration) {
+// releaseLeases frees the second key, then keeps the first for keep or frees it too. The order
+// matters because a waiter for the first key needs the second next.
+func (a *Admission) releaseLeases(response []byte, keep time.Duration) {
 	if err := a.leases[1].Release(a.outer); errors.Is(err, core.ErrLost) {
-		success = false // another request may have changed the resource meanwhile
+		keep = 0 // another request may have changed the resource meanwhile
 	}
 
-	if success && keep > 0 {
+	if keep > 0 {
 		_ = a.leases[0].Complete(a.outer, response, keep)
 		return
 	}

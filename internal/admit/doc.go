@@ -6,14 +6,12 @@
 //	if rejection != nil {
 //		return respond(rejection) // or replay rejection.Stored
 //	}
-//	success := false // stays false if the handler panics
-//	defer func() { admission.Leave(success, response) }()
+//	defer admission.Release() // frees the key if the handler panics
 //
 //	err := handle(admission.Context())
-//	if rejection := admission.Lost(err); rejection != nil {
+//	if rejection := admission.Conclude(admit.Report{Err: err, …}); rejection != nil {
 //		return respond(rejection)
 //	}
-//	success = err == nil
 //
 // Package web does this once for all HTTP frameworks; see web.Exchange.
 package admit

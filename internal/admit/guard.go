@@ -3,6 +3,7 @@ package admit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
@@ -38,6 +39,9 @@ type Request struct {
 	Operation string
 	// Fingerprint distinguishes different requests with the same Key. Only Replay uses it.
 	Fingerprint string
+	// ClientDeadline is when the client stops waiting, if the protocol has put that on the context.
+	// It ends the wait for the lock, but not a detached handler.
+	ClientDeadline time.Time
 }
 
 // Enter takes the locks for r. It returns either a Rejection or an Admission, which the caller must
@@ -47,36 +51,54 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 		return nil, g.Refuse(ctx, err)
 	}
 
-	a := &Admission{guard: g, outer: ctx, ctx: ctx}
+	first, second := g.keys(r)
+	a := &Admission{guard: g, key: first, fingerprint: r.Fingerprint, outer: ctx, ctx: ctx}
 	confirm := func() bool { return true }
-	if g.Detached || g.Replay > 0 {
-		confirm = a.detach()
+	if g.Detaches() {
+		confirm = a.detach(r.ClientDeadline)
 	}
 
-	first, second := g.keys(r)
 	err := a.acquire(0, first, r.Fingerprint)
 	if err == nil && second != "" {
 		err = a.acquire(1, second, "")
 	}
 	if err != nil {
-		a.Leave(false, nil)
-
-		// A detached context has its own timer, which may fire before that of ctx. Deriving a
-		// context with the same deadline makes an expired deadline visible at once.
-		if deadline, ok := ctx.Deadline(); ok {
-			var cancel func()
-			ctx, cancel = context.WithDeadline(ctx, deadline)
-			defer cancel()
-		}
-		return nil, g.reject(ctx, r, err)
+		waitEnded := a.ctx.Err() != nil && errors.Is(err, a.ctx.Err())
+		a.Release()
+		return nil, g.rejectAcquire(ctx, r, err, waitEnded)
 	}
 
 	if !confirm() {
-		a.Leave(false, nil)
+		a.Release()
 		return nil, g.Refuse(ctx, ctx.Err())
+	}
+
+	if g.Detaches() || a.leases != [2]*core.Lease{} {
+		a.handlerCtx = admissionContext{a.ctx, a}
 	}
 	return a, nil
 }
+
+// rejectAcquire returns the Rejection for a failed Acquire. waitEnded reports whether the context
+// of that Acquire ended it, which for a detached admission is not ctx itself.
+func (g *Guard) rejectAcquire(ctx context.Context, r Request, err error, waitEnded bool) *Rejection {
+	// A detached context has its own timer, which may fire before that of ctx. Deriving a context
+	// with the same deadline makes an expired deadline visible at once.
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel func()
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
+
+	// The client's deadline reaches a detached context as a cancellation.
+	if ended := ctx.Err(); waitEnded && ended != nil && !errors.Is(err, ended) {
+		err = fmt.Errorf("%w: %w", err, ended)
+	}
+	return g.reject(ctx, r, err)
+}
+
+// Detaches reports whether handlers continue after their client has left or timed out.
+func (g *Guard) Detaches() bool { return g.Detached || g.Replay > 0 }
 
 // keys returns the one or two keys that r takes, in order. A success is recorded under the first.
 //

@@ -14,29 +14,35 @@ type Reason uint8
 
 // The reasons for a Rejection.
 const (
-	Busy        Reason = iota + 1 // another request holds the key
-	Completed                     // a request has succeeded, and duplicates are rejected
-	Mismatch                      // the key was used for a different request
-	BadKey                        // the key is missing, malformed or ambiguous, or its function failed
-	TooLarge                      // the body that holds the key is over the limit
-	Unavailable                   // the backend is down or closed, or there are too many waiters
-	Deadline                      // a deadline ended the wait
-	Gone                          // the client left while it waited
-	Misuse                        // a programming or configuration error; logged
-	LeaseLost                     // the lease ended while the handler ran
+	Busy             Reason = iota + 1 // another request holds the key
+	Completed                          // a request has succeeded, and duplicates are rejected
+	Mismatch                           // the key was used for a different request
+	BadKey                             // the key is missing, malformed or ambiguous, or its function failed
+	TooLarge                           // the body that holds the key is over the limit
+	Unavailable                        // the backend is down or closed, or there are too many waiters
+	Deadline                           // a deadline ended the wait
+	Gone                               // the client left while it waited
+	Misuse                             // a programming or configuration error; logged
+	LeaseLost                          // the lease ended while the handler ran
+	BodyTimeout                        // the client did not send the body in time
+	UnsupportedMedia                   // the key cannot be read from a body of this type or encoding
+	Overloaded                         // the process has no memory left for buffering bodies
 )
 
 var reasonNames = [...]string{
-	Busy:        "busy",
-	Completed:   "completed",
-	Mismatch:    "mismatch",
-	BadKey:      "bad key",
-	TooLarge:    "too large",
-	Unavailable: "unavailable",
-	Deadline:    "deadline",
-	Gone:        "gone",
-	Misuse:      "misuse",
-	LeaseLost:   "lease lost",
+	Busy:             "busy",
+	Completed:        "completed",
+	Mismatch:         "mismatch",
+	BadKey:           "bad key",
+	TooLarge:         "too large",
+	Unavailable:      "unavailable",
+	Deadline:         "deadline",
+	Gone:             "gone",
+	Misuse:           "misuse",
+	LeaseLost:        "lease lost",
+	BodyTimeout:      "body timeout",
+	UnsupportedMedia: "unsupported media type",
+	Overloaded:       "overloaded",
 }
 
 func (r Reason) String() string { return reasonNames[min(int(r), len(reasonNames)-1)] }
@@ -44,7 +50,7 @@ func (r Reason) String() string { return reasonNames[min(int(r), len(reasonNames
 // isTemporary reports whether the same request may be admitted later.
 func (r Reason) isTemporary() bool {
 	switch r {
-	case Busy, Completed, Unavailable, Deadline, LeaseLost:
+	case Busy, Completed, Unavailable, Deadline, LeaseLost, Overloaded:
 		return true
 	default:
 		return false
@@ -71,7 +77,7 @@ func (r *Rejection) Unwrap() error { return r.Err }
 // Text returns a detail that is safe to show to the client, or "" if the Reason says it all.
 func (r *Rejection) Text() string {
 	var key *KeyError
-	if errors.As(r.Err, &key) && (r.Reason == BadKey || r.Reason == TooLarge) {
+	if errors.As(r.Err, &key) && r.Reason == key.Reason && r.Reason != Misuse {
 		return key.Text
 	}
 	return ""
@@ -86,7 +92,8 @@ func (r *Rejection) compareFingerprint(fingerprint string) {
 		return
 	}
 
-	if held.Fingerprint != "" && held.Fingerprint != fingerprint {
+	// An empty fingerprint on either side matches any.
+	if fingerprint != "" && held.Fingerprint != "" && held.Fingerprint != fingerprint {
 		r.Reason, r.RetryAfter = Mismatch, 0
 		return
 	}
@@ -101,7 +108,7 @@ func (r *Rejection) log(ctx context.Context) {
 	switch {
 	case r.Reason == Misuse:
 		slog.ErrorContext(ctx, "latchkit: request refused because of a programming or configuration error", "error", r.Err)
-	case r.Reason == Unavailable, endedInOutage:
+	case r.Reason == Unavailable, r.Reason == Overloaded, endedInOutage:
 		if n := outages.count(time.Now()); n > 0 {
 			slog.WarnContext(ctx, "latchkit: requests are refused, because no lock can be taken",
 				"requests", n, "error", r.Err, "next", r.outageHint())
@@ -112,6 +119,8 @@ func (r *Rejection) log(ctx context.Context) {
 // outageHint returns what an operator should check.
 func (r *Rejection) outageHint() string {
 	switch {
+	case r.Reason == Overloaded:
+		return "too many request bodies are buffered: shorten the wait or lower WithMaxBody"
 	case errors.Is(r.Err, core.ErrTooManyWaiters):
 		return "too many requests are waiting for one key: find its holder with lockctl show"
 	case errors.Is(r.Err, core.ErrClosed):
@@ -131,6 +140,9 @@ func classify(ctx context.Context, err error) *Rejection {
 	var key *KeyError
 	if errors.As(err, &key) {
 		return &Rejection{Reason: key.Reason, Err: err}
+	}
+	if errors.Is(err, ErrMismatch) {
+		return &Rejection{Reason: Mismatch, Err: err}
 	}
 
 	// With ErrInvalidOption the holder is the request itself: a reader that wants to write.

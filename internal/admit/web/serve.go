@@ -13,14 +13,13 @@ import (
 // Settings are what the options of every HTTP adapter set.
 type Settings struct {
 	admit.Guard
-	// MaxBody is how much of a body is read before the lock is asked for.
-	MaxBody int64
+	ReadSettings
 	// MaxReplay is how large a body may be that is kept for those who ask again. 0: no answer is kept.
 	MaxReplay int
 }
 
 // Defaults are the settings before any option.
-func Defaults() Settings { return Settings{MaxBody: defaultMaxBody, MaxReplay: 64 << 10} }
+func Defaults() Settings { return Settings{ReadSettings: defaultReadSettings(), MaxReplay: 64 << 10} }
 
 // RequireSubmission wants no answers to be kept under the name of a resource: the second thing that a client does to an order
 // would get the answer to the first.
@@ -35,8 +34,7 @@ Take two middlewares, the submission outside:
 
 // Exchange is a request in its framework: all that an adapter has to say of it.
 type Exchange interface {
-	// Key reads the request's key.
-	Key() (string, error)
+	RequestReader
 	// Route is the method and the pattern by which the request was found; empty outside of a router.
 	Route() string
 	// Handle runs the handler on r, with what it writes going through o. It returns what went wrong in the words of the
@@ -46,7 +44,12 @@ type Exchange interface {
 
 // Serve runs the handler of x under the lock. A Rejection is what is still to be answered: see Replay and httplock.RefusalOf.
 func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *admit.Rejection {
-	request, err := s.request(r, x)
+	route := x.Route()
+	request, release, err := s.readRequest(r, x)
+	defer release()
+	if err == nil && request.Key != "" {
+		request.Operation, err = s.operation(r, route)
+	}
 	if err != nil {
 		return s.RefuseKey(r.Context(), err)
 	}
@@ -65,33 +68,24 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 			success, err = false, ended
 		}
 		if !o.refused.Load() { // else nothing has run under this lock
-			rejection = admission.Lost(err)
+			rejection = admission.Conclude(admit.Report{Err: err})
 		}
 	}
 	success = success && rejection == nil && !o.hijacked && (!o.refused.Load() || Succeeded(o.status))
 	return rejection
 }
 
-func (s *Settings) request(r *http.Request, x Exchange) (request admit.Request, err error) {
-	capBody(r, s.MaxBody)
-	request.Key, err = x.Key()
-	if err == nil && request.Key != "" && s.Replay > 0 {
-		request.Fingerprint, err = fingerprint(r)
-	}
-	uncapBody(r)
-	if err != nil || request.Key == "" {
-		return request, err
-	}
-	readAhead(r, s.MaxBody)
+// operation returns the request's operation where the settings need one.
+func (s *Settings) operation(r *http.Request, route string) (string, error) {
 	switch {
+	case s.PerRoute && route == "":
+		return "", admit.NotDeclared("a route")
 	case s.PerRoute:
-		if request.Operation = x.Route(); request.Operation == "" {
-			return request, admit.NotDeclared("a route")
-		}
+		return route, nil
 	case s.HasCooldown():
-		request.Operation = operation(r, x.Route())
+		return operation(r, route), nil
 	}
-	return request, nil
+	return "", nil
 }
 
 // operation is what a request does, to be remembered. Outside of a router, or with another one further in, only the path tells.

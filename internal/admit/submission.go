@@ -1,0 +1,34 @@
+package admit
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// ErrMismatch reports that a submission's key was already used for a different request. A handler
+// that ends with it is answered with a Mismatch rejection, which is never stored.
+var ErrMismatch = errors.New("latchkit: the key was already used for a different request")
+
+// Submission identifies one piece of work that a client may send several times.
+type Submission struct {
+	// Key names the submission. That of a middleware is its lock key, which includes the operation
+	// under WithPerRoute. It does not include the locker's prefix, so that a record in a database
+	// outlives a change of the Redis configuration.
+	Key string
+	// Fingerprint distinguishes different requests with the same Key. An empty one matches any.
+	Fingerprint string
+	// Keep is how long the submission is remembered.
+	Keep time.Duration
+}
+
+// SubmissionOf returns the submission of the innermost admission with Replay that ctx runs under,
+// or the zero Submission if there is none.
+func SubmissionOf(ctx context.Context) Submission {
+	for a := admissionOf(ctx); a != nil; a = admissionOf(a.outer) {
+		if a.guard.Replay > 0 {
+			return Submission{Key: a.key, Fingerprint: a.fingerprint, Keep: a.guard.Replay}
+		}
+	}
+	return Submission{}
+}
