@@ -22,7 +22,8 @@ type Locks struct {
 	backend      driver.Backend
 	closeBackend func() error // does so once: a backend may count the engines over it
 	settings     settings
-	callers      sync.Pool // those who have gone, with their channels: new ones take a third of the time of a lock that is handed on
+	closing      chan struct{} // closed when Close begins
+	callers      sync.Pool     // those who have gone, with their channels: new ones take a third of the time of a lock that is handed on
 
 	// mu guards what follows, and all that lines, holds, callers and leases hold. Nothing slow is done under it: that is left to
 	// later, which runs once it is free.
@@ -64,6 +65,8 @@ func New(b Backend, opts ...Option) (*Locks, error) {
 	locks := &Locks{backend: b, settings: s, lines: map[driver.Key]*line{}, cleanups: map[*cleanup]bool{},
 		breakers: map[string]Breaker{}}
 	locks.closeBackend = sync.OnceValue(b.Close)
+	locks.closing = make(chan struct{})
+	locks.settings.closing = locks.closing
 	locks.ended.L = &locks.mu
 	locks.callers.New = func() any { return &caller{wake: make(chan verdict, 1)} }
 	locks.schedule = schedule.New[item](time.Now, locks.ring)
@@ -92,7 +95,10 @@ func (locks *Locks) unlock() {
 // the backend may be away. The client given to the Backend stays open. Close may be called more than once.
 func (locks *Locks) Close(ctx context.Context) error {
 	locks.mu.Lock()
-	locks.closed = true
+	if !locks.closed {
+		locks.closed = true
+		close(locks.closing)
+	}
 	for _, l := range locks.lines {
 		l.dismiss(func(*caller) error { return ErrClosed })
 	}

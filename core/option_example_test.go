@@ -25,7 +25,7 @@ func ExampleNew() {
 	fmt.Println(err)
 	// Output:
 	// <nil> true
-	// latchkit: invalid option: WithTTL(48h0m0s): allowed is 10ms to 24h
+	// latchkit: invalid option: WithTTL(48h0m0s): must be between 10ms and 24h
 }
 
 func ExampleLocal() {

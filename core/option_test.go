@@ -16,14 +16,14 @@ func TestOptionsOutOfRange(t *testing.T) {
 		option core.Option
 		rng    string
 	}{
-		"WithTTL short":    {core.WithTTL(9 * time.Millisecond), "10ms to 24h"},
-		"WithTTL long":     {core.WithTTL(24*time.Hour + 1), "10ms to 24h"},
-		"WithTTL overflow": {core.WithTTL(1<<63 - 1), "10ms to 24h"},
-		"WithWait":         {core.WithWait(-1), "0 or more"},
-		"WithMaxHold":      {core.WithMaxHold(0), "1ms or more"},
-		"WithLimit none":   {core.WithLimit(0), "1 to 1048576"},
-		"WithLimit large":  {core.WithLimit(1<<20 + 1), "1 to 1048576"},
-		"WithLabel":        {core.WithLabel(strings.Repeat("x", 129)), "0 to 128 bytes"},
+		"WithTTL short":    {core.WithTTL(9 * time.Millisecond), "between 10ms and 24h"},
+		"WithTTL long":     {core.WithTTL(24*time.Hour + 1), "between 10ms and 24h"},
+		"WithTTL overflow": {core.WithTTL(1<<63 - 1), "between 10ms and 24h"},
+		"WithWait":         {core.WithWait(-1), "at least 0"},
+		"WithMaxHold":      {core.WithMaxHold(0), "at least 1ms"},
+		"WithLimit none":   {core.WithLimit(0), "between 1 and 1048576"},
+		"WithLimit large":  {core.WithLimit(1<<20 + 1), "between 1 and 1048576"},
+		"WithLabel":        {core.WithLabel(strings.Repeat("x", 129)), "at most 128 bytes"},
 		"WithPrefix":       {core.WithPrefix("a latchkit~b"), "latchkit~"},
 		"WithPrefix tag":   {core.WithPrefix("a{b"), "{tag}"},
 		"WithPrefix empty": {core.WithPrefix("{}a"), "{tag}"},

@@ -42,9 +42,6 @@ const (
 	maxReplicaTimeout = time.Second
 )
 
-// reserved is what names of a store's own begin with, behind the prefix.
-const reserved = "latchkit~"
-
 // Option sets how Acquire behaves. Options given to New are the defaults of every Acquire.
 type Option func(*settings)
 
@@ -55,8 +52,9 @@ type settings struct {
 	renew   bool
 	maxHold time.Duration
 	tracer  Tracer
-	logger  *slog.Logger // nil: slog.Default
-	err     error        // the first option out of range
+	logger  *slog.Logger    // nil: slog.Default
+	closing <-chan struct{} // the engine's; see watchClose
+	err     error           // the first option out of range
 }
 
 func defaults() settings {
@@ -86,7 +84,7 @@ func require[T any](s *settings, within bool, option string, given T, allowed st
 // holder that crashes, not how long a hold may take: the watchdog renews it at a third. It does not bound the wait.
 func WithTTL(d time.Duration) Option {
 	return func(s *settings) {
-		require(s, d >= MinTTL && d <= MaxTTL, "WithTTL", d, "10ms to 24h")
+		require(s, d >= MinTTL && d <= MaxTTL, "WithTTL", d, "between 10ms and 24h")
 		s.TTL = d
 	}
 }
@@ -94,7 +92,7 @@ func WithTTL(d time.Duration) Option {
 // WithWait sets how long Acquire waits for another holder: 0, the default, tries once; Forever waits until ctx ends.
 func WithWait(d time.Duration) Option {
 	return func(s *settings) {
-		require(s, d >= 0, "WithWait", d, "0 or more")
+		require(s, d >= 0, "WithWait", d, "at least 0")
 		s.wait = d
 	}
 }
@@ -106,7 +104,7 @@ func WithoutRenewal() Option { return func(s *settings) { s.renew = false } }
 // until Release or until the TTL has passed. On a lease that re-enters another it ends the context only, while others work on.
 func WithMaxHold(d time.Duration) Option {
 	return func(s *settings) {
-		require(s, d >= time.Millisecond, "WithMaxHold", d, "1ms or more")
+		require(s, d >= time.Millisecond, "WithMaxHold", d, "at least 1ms")
 		s.maxHold = d
 	}
 }
@@ -122,7 +120,7 @@ func WithFair() Option { return func(s *settings) { s.Fair = true } }
 // keeps nobody out for longer than its own TTL.
 func WithShared() Option {
 	return func(s *settings) {
-		require(s, s.Kind != Limited, "WithShared", "", "either WithShared or WithLimit")
+		require(s, s.Kind != Limited, "WithShared", "", "used without WithLimit")
 		s.Kind = Shared
 	}
 }
@@ -135,8 +133,8 @@ func WithShared() Option {
 // be, and those with a smaller one wait for longer: after a change from 10 to 5 none comes in until fewer than 5 are left.
 func WithLimit(n int) Option {
 	return func(s *settings) {
-		require(s, n >= 1 && n <= maxLimit, "WithLimit", n, "1 to 1048576")
-		require(s, s.Kind != Shared, "WithLimit", n, "either WithShared or WithLimit")
+		require(s, n >= 1 && n <= maxLimit, "WithLimit", n, "between 1 and 1048576")
+		require(s, s.Kind != Shared, "WithLimit", n, "used without WithShared")
 		s.Kind, s.Limit = Limited, n
 	}
 }
@@ -146,9 +144,9 @@ func WithLimit(n int) Option {
 // go by that one.
 func WithPrefix(prefix string) Option {
 	return func(s *settings) {
-		require(s, !strings.Contains(prefix, reserved), "WithPrefix", strconv.Quote(prefix), "a string without "+reserved)
+		require(s, !strings.Contains(prefix, driver.ReservedPrefix), "WithPrefix", strconv.Quote(prefix), "a string without "+driver.ReservedPrefix)
 		_, tag, tagged := strings.Cut(prefix, "{")
-		require(s, !tagged || strings.Index(tag, "}") > 0, "WithPrefix", strconv.Quote(prefix), "a string without {, or with a whole {tag}")
+		require(s, !tagged || strings.Index(tag, "}") > 0, "WithPrefix", strconv.Quote(prefix), "a string without {, or with a complete {tag}")
 		s.Key.Prefix = prefix
 	}
 }
@@ -159,8 +157,8 @@ func WithPrefix(prefix string) Option {
 // the default, waits for none. Only Redis and Timestamp can do it; elsewhere it is an ErrInvalidOption.
 func WithReplicas(n int, timeout time.Duration) Option {
 	return func(s *settings) {
-		require(s, n >= 0 && n <= maxReplicas, "WithReplicas", n, "0 to 64 replicas")
-		require(s, n == 0 || timeout >= time.Millisecond && timeout <= maxReplicaTimeout, "WithReplicas", timeout, "1ms to 1s")
+		require(s, n >= 0 && n <= maxReplicas, "WithReplicas", n, "between 0 and 64 replicas")
+		require(s, n == 0 || timeout >= time.Millisecond && timeout <= maxReplicaTimeout, "WithReplicas", timeout, "between 1ms and 1s")
 		s.Replicas, s.ReplicaTimeout = n, timeout
 	}
 }
@@ -168,7 +166,7 @@ func WithReplicas(n int, timeout time.Duration) Option {
 // WithLabel says who holds the key, for people who inspect it: at most 128 bytes, host/pid unless set. No secrets.
 func WithLabel(label string) Option {
 	return func(s *settings) {
-		require(s, len(label) <= maxLabel, "WithLabel", len(label), "0 to 128 bytes")
+		require(s, len(label) <= maxLabel, "WithLabel", len(label), "at most 128 bytes")
 		s.Label = label
 	}
 }
@@ -178,7 +176,7 @@ func WithLabel(label string) Option {
 // work, and will not be after the wait.
 func WithFingerprint(fingerprint string) Option {
 	return func(s *settings) {
-		require(s, len(fingerprint) <= maxFingerprint, "WithFingerprint", len(fingerprint), "0 to 128 bytes")
+		require(s, len(fingerprint) <= maxFingerprint, "WithFingerprint", len(fingerprint), "at most 128 bytes")
 		s.Fingerprint = fingerprint
 	}
 }
@@ -189,6 +187,12 @@ func WithLogger(l *slog.Logger) Option { return func(s *settings) { s.logger = l
 // WithTracer has t told what happens; see Tracer, and otellock for one. Nil, the default, means none. A Backend hears of
 // the one that New is given.
 func WithTracer(t Tracer) Option { return func(s *settings) { s.tracer = t } }
+
+// watchClose returns an Option that sets *closing to a channel that is closed when the engine's
+// Close begins. Being an Option, it reaches the engine through any Locker that wraps it.
+func watchClose(closing *<-chan struct{}) Option {
+	return func(s *settings) { *closing = s.closing }
+}
 
 // processLabel is the default label: host/pid.
 var processLabel = func() string {

@@ -52,13 +52,13 @@ func ExampleQuarantineError() {
 func ExampleWithMaxTTL() {
 	_, err := core.New(core.RedLock(nil, core.WithMaxTTL(25*time.Hour)))
 	fmt.Println(err)
-	// Output: latchkit: invalid option: WithMaxTTL(25h0m0s): allowed is 10ms to 24h0m0s
+	// Output: latchkit: invalid option: WithMaxTTL(25h0m0s): must be 10ms to 24h0m0s
 }
 
 func ExampleWithNodeTimeout() {
 	_, err := core.New(core.RedLock(nil, core.WithNodeTimeout(time.Minute)))
 	fmt.Println(err)
-	// Output: latchkit: invalid option: WithNodeTimeout(1m0s): allowed is 1ms to 10s
+	// Output: latchkit: invalid option: WithNodeTimeout(1m0s): must be 1ms to 10s
 }
 
 func ExampleWithStrictRestart() {

@@ -1,9 +1,9 @@
-// Package driver is the seam below latchkit's engine: what a store has to be able to do so that locks can be kept in it. It is
-// to core what database/sql/driver is to database/sql, and only those who write a store need it.
+// Package driver defines the interface between latchkit's engine and a lock backend. It is to
+// package core what database/sql/driver is to database/sql: only authors of backends need it.
 //
-// A store answers one question at a time, for one owner and one key. Queues, waiting, renewal, re-entry, deadlines, retries of
-// releases and tracing belong to the engine, so that all stores have them and behave alike. Package drivertest says whether a
-// store keeps what is promised here.
+// A backend executes single calls for one owner and one key. Local queueing, waiting, renewal,
+// reentrancy, deadlines, retries and tracing belong to the engine, so that they work the same on
+// every backend. Package drivertest checks a backend against the contract stated here.
 package driver
 
 import (
@@ -11,88 +11,113 @@ import (
 	"time"
 )
 
-// Backend is a store of locks. Its methods are called concurrently, and each returns within TripLimit. The contexts that the
-// engine gives carry values, such as the caller's trace, and never end: a caller who leaves is let go by the engine, which
-// waits for the answer in his stead and gives back what was granted.
+// Backend stores locks. Its methods are called concurrently, and each must return within
+// [TripLimit].
+//
+// The contexts that the engine passes carry values, such as the caller's trace, but are never
+// canceled. When a caller gives up, the engine waits for the reply and rolls back any grant.
 type Backend interface {
-	// Name is a short word for messages, spans and metrics, such as "redis".
+	// Name returns a short, constant word for errors, spans and metrics, such as "redis".
 	Name() string
 
-	// Acquire asks once for the hold. The same owner may ask again, as after a lost reply, and is granted again.
+	// Acquire makes one attempt to take the lock. It is idempotent: an owner that repeats the
+	// call, for example after a lost reply, is granted the lock again.
 	//
-	// A *NotAcquiredError says who stands in the way. After any other error the store may have granted the hold or may do so
-	// yet, and the engine takes it back with Release; ErrUnsent says that there is nothing to take back.
+	// A *NotAcquiredError describes the current holder. After any other error the lock may have
+	// been granted, or may be granted later, so the engine rolls the attempt back with Release.
+	// ErrUnsent means that there is nothing to roll back.
 	Acquire(ctx context.Context, h Hold) (Grant, error)
 
-	// Extend gives the hold h.TTL from now on, unless it has more. It creates nothing and never shortens: ErrGone when
-	// nobody holds the key any more, ErrTaken when others do.
+	// Extend makes the hold last at least h.TTL from now. It never creates or shortens a hold.
+	// It returns ErrGone if nobody holds the key, and ErrTaken if another owner does.
 	Extend(ctx context.Context, h Hold) (Grant, error)
 
-	// Release ends the hold, and h.Turn's place in line, whether there is a hold or not: ErrGone or ErrTaken tell that there
-	// was none. after says whether others may have the key now. It tells those who Watch, and returns whether somebody
-	// else is in line, for the caller then lets them go first. The same call may come again, and later than others' grants.
+	// Release ends the hold, applies after and notifies the key's watchers. It removes h.Turn from
+	// the wait queue even if the hold does not exist, which it reports as ErrGone or ErrTaken.
+	//
+	// others reports whether any other waiter is queued; the engine then lets that waiter go
+	// first. The same call may be repeated, even after the key was granted to another owner.
 	Release(ctx context.Context, h Hold, after After) (others bool, err error)
 
-	// Watch calls wake when the key may have become free: with the Turn that goes first, or "" when anybody may ask. It
-	// returns at once, and calls wake("") each time that it begins to hear, so that no release is missed before. Wake-ups may
-	// be lost, and may come too often. wake does not block. After stop it may be called once more.
+	// Watch arranges for wake to be called when the key may have become free. The argument is the
+	// ticket (Hold.Turn) of the waiter that is next, or "" if every waiter should try.
+	//
+	// Watch returns at once. It calls wake("") whenever its subscription starts or restarts, so
+	// that no earlier release is missed. Wake-ups may be lost or spurious. wake does not block,
+	// and may be called once more after stop.
 	Watch(key Key, wake func(turn string)) (stop func())
 
-	// Close ends what the store has opened by itself, such as a subscription. The store opens it again when it is needed.
+	// Close frees the resources that the backend opened itself, such as a subscription. The
+	// backend reopens them if it is used again.
 	Close() error
 }
 
-// TripLimit is how long a call of a Backend takes at most.
+// TripLimit is the longest that a call to a [Backend] may take.
 const TripLimit = 2 * time.Second
 
-// Key names a lock. In the store it is Prefix + Name; both may have any bytes, but Name has at least one,
-// and Prefix no { without a whole {tag}.
+// ReservedPrefix starts the names that a backend uses for its own data, such as wait queues and
+// fencing counters. It follows [Key.Prefix], which therefore must not contain it.
+const ReservedPrefix = "latchkit~"
+
+// Key names a lock. In the backend the name is Prefix + Name. Both may contain any bytes, but Name
+// is never empty, and Prefix contains "{" only as part of a complete {tag}.
 type Key struct {
-	Prefix string // what a service puts before all its locks; all that the store keeps for them begins with it
-	Name   string // as it was given to Acquire
+	Prefix string // the service's namespace; everything stored for its locks starts with it
+	Name   string // as passed to Acquire
 }
 
+// String returns the name of the lock in the backend.
 func (k Key) String() string { return k.Prefix + k.Name }
 
-// Hold is one owner's claim to one key. All calls about it are given the same values, but for TTL and Fence.
+// Hold is one owner's claim to one key. All calls for a hold pass the same values, except for TTL
+// and Fence.
 type Hold struct {
 	Key   Key
-	Owner string // 32 hexadecimal digits, 128 random bits, new for each attempt; a secret
+	Owner string // a secret of 32 hexadecimal digits (128 random bits), new for each attempt
 	Kind  Kind
-	Fair  bool          // only the first in line may have the key
-	Limit int           // for Limited: how many holders there may be, the new one included
-	TTL   time.Duration // how long the hold outlives a holder who says nothing more
-	Turn  string        // the owner's place in line while it waits, see NewTurn: it takes one when it is refused; "" when it does not wait
+	Fair  bool          // the lock is granted only in the order of the wait queue
+	Limit int           // for Limited: the maximum number of holders, including this one
+	TTL   time.Duration // how long the hold lasts unless it is extended
 
-	Since       time.Time // when the engine asked, for people
-	Label       string    // who asks, for people; at most 128 bytes
-	Note        string    // what a tracer leaves for those who are kept out, such as the request's trace; at most 128 bytes
-	Fingerprint string    // what the work is done for: whoever is refused learns it, and sees whether it is the same
+	// Turn is the waiter's ticket (see NewTurn), or "" if the caller does not wait. A failed
+	// attempt adds the ticket to the backend's wait queue, or keeps it there.
+	Turn string
 
-	// Join is the Owner of an exported hold of another process in which this one takes part: it is granted beside it, and
-	// ErrGone or ErrTaken when that has ended. The key is free with the last of them.
+	Since       time.Time // when the attempt was made; for display only
+	Label       string    // who makes the attempt; for display only, at most 128 bytes
+	Note        string    // a tracer's note for contenders, such as a trace ID; at most 128 bytes
+	Fingerprint string    // identifies the work; returned to contenders so that they can compare
+
+	// Join is the Owner of a hold that another process exported. The new hold is granted beside
+	// it, or fails with ErrGone or ErrTaken if it has ended. The key is free when both have ended.
 	Join string
 
-	// Replicas is how many replicas must have the hold within ReplicaTimeout, or it is none.
+	// Replicas is the number of replicas that must acknowledge the hold within ReplicaTimeout.
+	// Otherwise Acquire fails.
 	Replicas       int
 	ReplicaTimeout time.Duration
 
-	// Fence is the last fence that was handed out under the hold, for Extend and Release: no later grant has a smaller one. With
-	// Join it is that of the exported hold, for Acquire too: some stores do not know it. Without Join it says in an Acquire that the
-	// hold stands by the word of another store: those who only wait do not keep it out.
+	// Fence depends on the call:
+	//   - In Extend and Release it is the last fencing token issued under the hold. Later grants
+	//     must not have a smaller one.
+	//   - In Acquire with Join it is the token of the exported hold, which some backends do not
+	//     store.
+	//   - In Acquire without Join a non-zero value means that another backend has already granted
+	//     the hold, so it takes precedence over waiters.
 	Fence int64
 }
 
-// Kind is the kind of a hold.
+// Kind is a lock mode.
 type Kind uint8
 
-// The kinds of hold.
+// The lock modes.
 const (
-	Exclusive Kind = iota // one holder
-	Shared                // many readers, no exclusive holder beside them
-	Limited               // up to Limit holders
+	Exclusive Kind = iota // a mutex, or the write side of a read-write lock
+	Shared                // the read side of a read-write lock
+	Limited               // a semaphore with up to Limit holders
 )
 
+// String returns "exclusive", "shared" or "limited".
 func (k Kind) String() string {
 	switch k {
 	case Shared:
@@ -104,32 +129,43 @@ func (k Kind) String() string {
 	}
 }
 
-// Grant is what a store says of a hold that stands.
+// Grant is the result of a successful Acquire or Extend.
 type Grant struct {
-	// Fence is greater than every Fence that was granted or reported for the key before; with Join it is that of the hold in
-	// which it takes part. 0: the store cannot fence.
+	// Fence is the fencing token. It is greater than every token that was granted or reported for
+	// the key before; with Hold.Join it is the token of the joined hold. It is 0 if the backend
+	// cannot fence.
 	Fence int64
-	// Degraded says in a word or two why the hold stands without its store, such as "unavailable"; "" when it does not.
+
+	// Degraded gives the reason, such as "unavailable", if a fallback granted the hold without
+	// the backend. Otherwise it is empty.
 	Degraded string
-	// Repeated: an answer was lost on the way, and the store has asked again. The older question may arrive late, even after the
-	// release, which is then to be repeated for a while. It counts beside a *NotAcquiredError as well.
+
+	// Repeated is set if the backend retried after a lost reply. The first request may still arrive
+	// after Release, so the engine repeats Release for up to a minute. The engine also reads this
+	// field when Acquire returns a *NotAcquiredError.
 	Repeated bool
-	// Ahead: the store's clock has not reached Fence yet. So it does not stay ahead of those that the engine counts on from there, and the
-	// next holder has to ask the store.
+
+	// Ahead is set if Fence is ahead of the backend's clock. The engine then cannot derive further
+	// tokens from it, and does not hand the lock off locally.
 	Ahead bool
-	// Alone: no other process can take part in the hold, see Hold.Join.
+
+	// Alone is set if other processes cannot join the hold (see Hold.Join).
 	Alone bool
-	// Open: the hold keeps nobody out, not even in this process.
+
+	// Open is set if the hold excludes nobody, not even in this process (fail open).
 	Open bool
 }
 
-// After is what is to become of the key after a Release. The zero After frees it.
+// After says what happens to the key after Release. The zero value frees it.
 type After struct {
-	// Keep is for how long others are kept out: they are told that the work is completed.
+	// Keep is how long the key stays completed. Acquire fails with Completed set in that time.
 	Keep time.Duration
-	// Result is what they are given. Nil: nothing.
+
+	// Result is returned to callers while the key is completed. It may be nil.
 	Result []byte
-	// Late: keep others out also when the hold has ended, as long as nobody else has the key. Without it that is ErrGone.
-	// Where another has completed the work as well, his result stays, for as long as either is to be kept.
+
+	// Late completes the key even if the hold has ended, provided that nobody else holds it.
+	// Without Late that case is ErrGone. If another owner has completed the key too, its result
+	// stays, for the longer of the two periods.
 	Late bool
 }

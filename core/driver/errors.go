@@ -6,60 +6,80 @@ import (
 	"time"
 )
 
-// The errors of stores. What is wrapped below them (a network error, a server's reply) stays reachable through errors.As.
+// The errors that backends return. A wrapped cause, such as a network error or a server's reply,
+// stays reachable through [errors.As].
 var (
-	// ErrNotAcquired: somebody else holds the key. Errors of this kind are a *NotAcquiredError.
+	// ErrNotAcquired means that another owner holds the key. The error is a [*NotAcquiredError].
 	ErrNotAcquired = errors.New("latchkit: lock not acquired")
-	// ErrUnavailable: the store could not serve, so nothing is known about the key.
+
+	// ErrUnavailable means that the backend failed, so the state of the key is unknown.
 	ErrUnavailable = errors.New("latchkit: backend unavailable")
-	// ErrUnsent is an ErrUnavailable after which the store has certainly not been asked, and never will be. It reads like any
-	// other, for the difference matters to the engine only.
+
+	// ErrUnsent is an ErrUnavailable for a request that was not sent and never will be. It has
+	// the same text, because only the engine needs the difference.
 	ErrUnsent = fmt.Errorf("%w", ErrUnavailable)
-	// ErrLater is an ErrUnavailable of a Release that need not trouble whoever calls it: the store cannot be told yet that the work is
-	// done, and is remembered for until then. The engine repeats the Release.
+
+	// ErrLater is an ErrUnavailable from Release that the caller does not need to see: the
+	// completion is remembered locally but not yet stored. The engine repeats the Release.
 	ErrLater = fmt.Errorf("%w", ErrUnavailable)
-	// ErrLost: the hold ended before it was released.
+
+	// ErrLost means that the hold ended before it was released.
 	ErrLost = errors.New("latchkit: lease lost")
-	// ErrGone is an ErrLost: nobody holds the key any more.
+
+	// ErrGone is an ErrLost for a key that nobody holds.
 	ErrGone = fmt.Errorf("%w: its key is gone", ErrLost)
-	// ErrTaken is an ErrLost: somebody else holds the key.
+
+	// ErrTaken is an ErrLost for a key that another owner holds.
 	ErrTaken = fmt.Errorf("%w: somebody else has its key", ErrLost)
-	// ErrConflict: what stands at the key is not a lock. It is left as it is.
+
+	// ErrConflict means that the value stored at the key is not a lock. The value is not changed.
 	ErrConflict = errors.New("latchkit: key holds something that is not a lock")
-	// ErrDenied: the server refused the command for lack of rights. Asking again does not help.
+
+	// ErrDenied means that the server rejected the credentials or their permissions.
 	ErrDenied = errors.New("latchkit: denied by the server")
-	// ErrInvalidOption: an option is out of its range, or the store cannot do what it asks for.
+
+	// ErrInvalidOption means that an option is out of range or unsupported by the backend.
 	ErrInvalidOption = errors.New("latchkit: invalid option")
-	// ErrClosed: the engine, or the store's client, was closed.
+
+	// ErrClosed means that the engine or the backend's client was closed.
 	ErrClosed = errors.New("latchkit: closed")
 )
 
-// NotAcquiredError says that somebody else holds the key, or that the work was done and its key is kept.
+// NotAcquiredError reports that the key is held by another owner, or is completed.
 type NotAcquiredError struct {
-	Key string // as it was given to Acquire
-	// RetryAfter is how long the holder's lease still runs unless it is renewed, or what is left of Keep when Completed is
-	// set. Zero: unknown.
+	Key string // as passed to Acquire
+
+	// RetryAfter is the time left on the holder's lease unless it is renewed. If Completed is set,
+	// it is the time until the key is free again. Zero means unknown.
 	RetryAfter time.Duration
-	// Completed: the work was done; the key is kept to turn repetitions away.
+
+	// Completed is set if the work is done and the key is retained to reject duplicates.
 	Completed bool
-	// Result is what was kept for them. Nil: nothing.
+
+	// Result is the stored result of the completed work, or nil.
 	Result []byte
-	// Fingerprint is that of the holder, or of who has done the work: see core.WithFingerprint.
+
+	// Fingerprint identifies the holder's work, or the completed work. See core.WithFingerprint.
 	Fingerprint string
-	// Note is what the holder's tracer has left beside the lock.
+
+	// Note is the note that the holder's tracer stored with the lock.
 	Note string
-	// Silent: nobody will tell when the key becomes free, for another library holds it.
+
+	// Silent is set if no wake-up will announce the release, for example because another library
+	// holds the key. Waiters then poll more often.
 	Silent bool
+
 	// Err is the error of the context that ended the wait, or nil.
 	Err error
 }
 
 func (e *NotAcquiredError) Error() string {
-	what := "held"
+	state := "held"
 	if e.Completed {
-		what = "completed"
+		state = "completed"
 	}
-	text := fmt.Sprintf("%v: %s is %s", ErrNotAcquired, Quote(e.Key), what)
+
+	text := fmt.Sprintf("%v: %s is %s", ErrNotAcquired, Quote(e.Key), state)
 	if e.RetryAfter > 0 {
 		text += fmt.Sprintf(" for up to %v more", e.RetryAfter)
 	}
@@ -69,36 +89,38 @@ func (e *NotAcquiredError) Error() string {
 	return text
 }
 
-// Is makes errors.Is(err, ErrNotAcquired) true.
+// Is reports whether target is [ErrNotAcquired].
 func (e *NotAcquiredError) Is(target error) bool { return target == ErrNotAcquired }
 
-// Unwrap gives the error of the context that ended the wait, or nil.
+// Unwrap returns the error of the context that ended the wait, or nil.
 func (e *NotAcquiredError) Unwrap() error { return e.Err }
 
-// QuarantineError says that too few nodes of a RedLock may grant a lock, because others have lost their memory and wait until
-// every lock that they may have forgotten has run out. It is an ErrUnavailable that passes.
+// QuarantineError reports that too few nodes of a RedLock may grant locks. A node that has lost its
+// data grants nothing until every lock that it may have held has expired. The error is a temporary
+// [ErrUnavailable].
 type QuarantineError struct {
-	// RetryAfter is how long it takes until a majority may grant locks again.
+	// RetryAfter is the time until a majority of the nodes may grant locks again.
 	RetryAfter time.Duration
 }
 
 func (e *QuarantineError) Error() string {
-	return fmt.Sprintf("%v: nodes that have lost their memory grant nothing for %v more", ErrUnavailable, e.RetryAfter)
+	return fmt.Sprintf("%v: nodes that lost their data are quarantined for %v more", ErrUnavailable, e.RetryAfter)
 }
 
-// Is makes errors.Is(err, ErrUnavailable) true.
+// Is reports whether target is [ErrUnavailable].
 func (e *QuarantineError) Is(target error) bool { return target == ErrUnavailable }
 
-// Invalid returns an ErrInvalidOption that names the option, what was given and what is allowed.
+// Invalid returns an [ErrInvalidOption] that names the option, its value and the rule. allowed
+// completes the words "must be", as in "between 10ms and 24h".
 func Invalid(option string, given any, allowed string) error {
-	return fmt.Errorf("%w: %s(%v): allowed is %s", ErrInvalidOption, option, given, allowed)
+	return fmt.Errorf("%w: %s(%v): must be %s", ErrInvalidOption, option, given, allowed)
 }
 
-// Quote returns key as messages show it: quoted, and cut after 100 bytes.
+// Quote formats a key for an error message: quoted, and truncated after 100 bytes.
 func Quote(key string) string {
-	const most = 100
-	if len(key) <= most {
+	const maxBytes = 100
+	if len(key) <= maxBytes {
 		return fmt.Sprintf("%q", key)
 	}
-	return fmt.Sprintf("%q… (%d bytes)", key[:most], len(key))
+	return fmt.Sprintf("%q… (%d bytes)", key[:maxBytes], len(key))
 }

@@ -5,102 +5,82 @@ import (
 	"time"
 )
 
-// What follows a Backend may have or not. A type that embeds a Backend hides it; the engine then does without.
+// This file has the optional interfaces of a Backend. A type that embeds a Backend hides them, and
+// the engine then works without them.
 
-// Checker is a Backend that may have been built from unusable parts. core.New returns the error.
+// Checker is a [Backend] that can validate its configuration. core.New returns the error.
 type Checker interface {
 	Check() error
 }
 
-// Inspector is a Backend that can tell who holds a key, and take it away. A key that nobody holds is no error; what is no lock
-// is an ErrConflict, and stays as it is.
+// Inspector is a [Backend] that can report the holders of a key and remove them. A free key is not
+// an error. A value that is not a lock is an [ErrConflict], and is not changed.
 type Inspector interface {
 	Inspect(ctx context.Context, key Key) (Info, error)
 	ForceRelease(ctx context.Context, key Key) error
 }
 
-// Sharded is a Backend on several servers of which each keeps its own keys.
+// Sharded is a [Backend] that partitions its keys over several servers.
 type Sharded interface {
-	// Node names the server that keeps key, as far as it is known.
+	// Node returns the name of the server that stores key, as far as it is known.
 	Node(key Key) string
 }
 
-// Reporter is a Backend that learns things between two calls. Each engine over it calls Report once; tell must be called in
-// order, with no lock held, and with one of the types below: Lost, BreakerEvent, ClockOffset.
-type Reporter interface {
-	Report(tell func(event any))
-}
-
-// Lost says that a hold has ended although nobody released it.
-type Lost struct {
-	Key    Key
-	Owner  string
-	Reason string // in a word: "taken", "forced"
-	Err    error  // an ErrLost
-}
-
-// BreakerEvent tells of a transition of a breaker before a store's node.
-type BreakerEvent struct {
-	Backend  string
-	Node     string // as Sharded names it: empty for the only one
-	From, To string // "closed", "open", "half-open"; From is empty for the state at the start
-	At       time.Time
-	Err      error // the latest failure; nil when To is "closed"
-}
-
-// ClockOffset tells how far the clock of a node is ahead of this process's (negative: behind), give or take half a round trip.
-type ClockOffset struct {
-	Backend, Node string
-	Offset        time.Duration
-}
-
-// Info is what Inspect tells of a key.
+// Info describes the state of a key.
 type Info struct {
-	Key     string // as it was given to Inspect
+	Key     string // as passed to Inspect
 	Held    bool
 	Kind    Kind
 	Backend string
 	Holders []Holder
-	// Waiters is how many are known to wait: at least one for each process that does, but for one that holds the key; -1: unknown.
+
+	// Waiters is the number of known waiters, or -1 if the backend cannot count them. It includes
+	// at least one for each waiting process, except for a process that holds the key.
 	Waiters int
-	// Line is who they are: the first MostInLine, in the order in which they stand.
+
+	// Line lists the first MostInLine waiters in queue order.
 	Line []Waiter
-	// Completed: nobody holds the key, it is kept after the work was done; its only Holder is who did it.
+
+	// Completed is set if nobody holds the key but it is retained because the work is done.
+	// Holders then has one entry, for the holder that completed it.
 	Completed bool
-	// Answer is how many bytes are kept for those who ask again. Nobody is shown them here.
+
+	// Answer is the size of the stored result in bytes. The result itself is never exposed here.
 	Answer int
-	// Foreign: the key is held by another library (a plain string with a TTL).
+
+	// Foreign is set if another library holds the key (a plain string with a TTL).
 	Foreign bool
-	// Nodes tells of each node of a RedLock.
+
+	// Nodes describes each node of a RedLock.
 	Nodes []NodeInfo
 }
 
-// Holder is one holder of a key. It carries no owner: that is a secret.
+// Holder describes one holder of a key. It omits the owner token, which is a secret.
 type Holder struct {
 	Label     string
-	Note      string        // what its tracer has left: with otellock the trace of the request
-	Since     time.Time     // by its own clock; zero: unknown
-	Remaining time.Duration // what is left of the TTL
-	Fence     int64         // 0: unknown
-	Count     int           // leases under this hold, where that is known; at least 1
+	Note      string        // the tracer's note; with otellock, the request's trace
+	Since     time.Time     // by the holder's clock; zero if unknown
+	Remaining time.Duration // time left of the TTL
+	Fence     int64         // 0 if unknown
+	Count     int           // number of leases on the hold if known; at least 1
 	Here      bool          // held by this engine
 }
 
-// Waiter is one who waits for a key.
+// Waiter describes one caller that waits for a key.
 type Waiter struct {
 	Label string
-	Note  string    // what its tracer has left: with otellock the trace of the request
-	Since time.Time // when it asked, by its own clock; zero: unknown
+	Note  string    // the tracer's note; with otellock, the request's trace
+	Since time.Time // when it began to wait, by its own clock; zero if unknown
 }
 
-// MostInLine is how many of those who wait for a key Info tells of.
+// MostInLine is the maximum number of waiters listed in [Info.Line].
 const MostInLine = 10
 
-// NodeInfo tells of one node of a RedLock.
+// NodeInfo describes one node of a RedLock.
 type NodeInfo struct {
 	Name        string
-	Err         error         // why it did not answer
-	Holds       bool          // it reports a holder
-	Quarantined time.Duration // for how long it refuses new owners
-	Offset      time.Duration // its clock against this process's
+	Err         error         // why the node did not reply
+	Holds       bool          // the node reports a holder
+	Quarantined time.Duration // how much longer it rejects new owners
+	Offset      time.Duration // its clock minus this process's clock
 }

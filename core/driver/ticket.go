@@ -8,19 +8,19 @@ import (
 	"time"
 )
 
-// NewOwner returns an Owner that nobody else has: whoever knows it may release and extend.
+// NewOwner returns a random owner token. Anyone who knows it can release or extend the hold.
 func NewOwner() string {
 	var bits [16]byte
 	rand.Read(bits[:]) // never fails; see its documentation
 	return hex.EncodeToString(bits[:])
 }
 
-// NewTurn returns a Turn for h, which waits: id, which nobody else has, and who it is:
+// NewTurn returns a ticket for a waiter. The ticket consists of a unique id and a description:
 //
 //	<id> <since> <label> <note>
 //
-// So a line tells who stands in it, and a store has nothing to keep beside it. The words are escaped as in a URL, so none has a
-// space in it.
+// A wait queue of tickets therefore describes its waiters, and the backend stores nothing else
+// about them. The fields are escaped by [AppendWords].
 func NewTurn(id string, h Hold) string {
 	b := make([]byte, 0, 128)
 	b = append(b, id...)
@@ -29,8 +29,8 @@ func NewTurn(id string, h Hold) string {
 	return string(AppendWords(b, h.Label, h.Note))
 }
 
-// AppendWords appends a space and each text as one word: a space in it, a percent sign and what people cannot read are written as in a
-// URL, which url.PathUnescape reads.
+// AppendWords appends each text to b, preceded by a space. Spaces, percent signs and bytes that are
+// not printable ASCII are percent-encoded, so [url.PathUnescape] restores the text.
 func AppendWords(b []byte, texts ...string) []byte {
 	const hex = "0123456789ABCDEF"
 	for _, text := range texts {
@@ -46,7 +46,8 @@ func AppendWords(b []byte, texts ...string) []byte {
 	return b
 }
 
-// ReadTurn returns who waits with a Turn that NewTurn has made. Of another it knows nothing.
+// ReadTurn returns the waiter that a ticket from [NewTurn] describes. For any other string it
+// returns the zero Waiter.
 func ReadTurn(turn string) (w Waiter) {
 	if words := strings.Split(turn, " "); len(words) == 4 {
 		w.Since, _ = time.Parse(time.RFC3339, words[1])
