@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -124,4 +125,15 @@ func isSubtree(route string) bool {
 // Succeeded tells whether a final status means success: 2xx.
 func Succeeded(status int) bool {
 	return status >= http.StatusOK && status < http.StatusMultipleChoices
+}
+
+// under returns the request for the handler, with the context of its locks. The caller must call
+// done when the handler has returned.
+func under(ctx context.Context, o *Recorder, r *http.Request) (inner *http.Request, done func()) {
+	if ctx == r.Context() {
+		return r, func() {} // no lock was needed
+	}
+	inner = r.WithContext(context.WithValue(ctx, recorderKey{}, o))
+	inner.Body, done = limitReadRate(o.ResponseWriter, r)
+	return inner, done
 }

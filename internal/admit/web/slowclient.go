@@ -1,90 +1,102 @@
 package web
 
 import (
-	"context"
 	"io"
 	"net/http"
 	"sync"
 	"time"
 )
 
-// under returns the request as its handler gets it: under the context of its locks, and, where the server sets no ReadTimeout,
-// with a body that a client cannot send for as long as it likes. A negative ReadTimeout means that it may. done is to be called when the
-// handler has returned.
-func under(ctx context.Context, o *Recorder, r *http.Request) (inner *http.Request, done func()) {
-	if ctx == r.Context() {
-		return r, func() {} // no lock was needed
-	}
-	inner, done = r.WithContext(context.WithValue(ctx, recorderKey{}, o)), func() {}
-	server, ok := r.Context().Value(http.ServerContextKey).(*http.Server)
-	if given(r) == nil && r.Body != nil && r.Body != http.NoBody && ok && server.ReadTimeout == 0 {
-		body := &hurried{ReadCloser: r.Body, connection: http.NewResponseController(o.ResponseWriter), credit: patience}
-		inner.Body, done = body, body.leave
-	}
-	return inner, done
-}
-
-// A client has 5 s, and a second more for every 240 bytes that it sends: what ASP.NET Core's server allows by default
-// (MinRequestBodyDataRate); but never more than 30 s, for a large body would else buy hours of silence. Only the time in which the handler
-// waits for the client counts.
+// A client starts with 5s of credit and earns a second for every 240 bytes that it sends, which is
+// the default of ASP.NET Core's server (MinRequestBodyDataRate). The credit is capped, because a
+// large body would otherwise buy hours of silence. Only time spent waiting for the client counts.
 const (
-	patience, longest = 5 * time.Second, 30 * time.Second
-	slowest           = 240
+	initialReadCredit = 5 * time.Second
+	maxReadCredit     = 30 * time.Second
+	minBytesPerSecond = 240
 )
 
-// hurried is a body that cannot be read any more when the client is too slow.
-type hurried struct {
-	io.ReadCloser
-	connection *http.ResponseController
-	credit     time.Duration // for how long the client may still keep the handler waiting
+// limitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock or
+// memory by sending slowly. The caller must call done before it returns to the server.
+//
+// The body is returned as it is if it is already buffered, or if the server has a ReadTimeout. A
+// negative ReadTimeout turns the limit off.
+func limitReadRate(w http.ResponseWriter, r *http.Request) (body io.ReadCloser, done func()) {
+	isOnConnection := r.Body != nil && r.Body != http.NoBody && given(r) == nil
+	if !isOnConnection {
+		return r.Body, func() {}
+	}
+	if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); !ok || server.ReadTimeout != 0 {
+		return r.Body, func() {}
+	}
 
-	mu   sync.Mutex
-	ends time.Time // when the read that is under way is to end; zero: there is none
-	left bool      // by the handler: connection is no concern of this request any more, though somebody may still read, as http.Transport does
+	limited := &minRateBody{ReadCloser: r.Body, connection: http.NewResponseController(w), credit: initialReadCredit}
+	return limited, limited.finish
 }
 
-// Read touches the connection's deadline only when the client's time is over: a middleware may have set one, which nobody could
-// put back. A writer that knows no deadlines is no connection either.
-func (b *hurried) Read(p []byte) (int, error) {
+// minRateBody is a request body whose reads fail once the client is too slow.
+type minRateBody struct {
+	io.ReadCloser
+	connection *http.ResponseController
+	credit     time.Duration // how much longer the client may keep a reader waiting
+
+	mu           sync.Mutex
+	readDeadline time.Time // of the read in progress; zero if there is none
+	// finished is set when the handler has returned. The connection then belongs to the server
+	// again, although a goroutine may still read the body, as http.Transport does.
+	finished bool
+}
+
+// Read sets the connection's deadline only once the credit is used up, because a middleware may have
+// set a deadline that could not be restored. A writer without deadlines is left unlimited.
+func (b *minRateBody) Read(p []byte) (int, error) {
 	began := time.Now()
+
 	b.mu.Lock()
-	if b.left {
+	if b.finished {
 		b.mu.Unlock()
-		return 0, http.ErrBodyReadAfterClose // the server would wait for this read, which nothing limits any more
+		return 0, http.ErrBodyReadAfterClose // the server would wait for this read without a limit
 	}
-	b.ends = began.Add(b.credit)
+	b.readDeadline = began.Add(b.credit)
 	b.mu.Unlock()
-	ended := make(chan struct{})
+
+	interrupted := make(chan struct{})
 	timer := time.AfterFunc(b.credit, func() {
-		defer close(ended)
+		defer close(interrupted)
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if !b.left {
+		if !b.finished {
 			_ = b.connection.SetReadDeadline(began)
 		}
 	})
 	defer func() {
 		if !timer.Stop() {
-			<-ended // the connection is the server's again when the handler returns
+			<-interrupted // the timer must not touch the connection after the handler has returned
 		}
 	}()
+
 	n, err := b.ReadCloser.Read(p)
+
 	b.mu.Lock()
-	b.ends = time.Time{}
+	b.readDeadline = time.Time{}
 	b.mu.Unlock()
-	b.credit = min(longest, b.credit-time.Since(began)+time.Duration(n)*time.Second/slowest)
+
+	earned := time.Duration(n) * time.Second / minBytesPerSecond
+	b.credit = min(maxReadCredit, b.credit-time.Since(began)+earned)
 	return n, err
 }
 
-func (b *hurried) leave() {
+func (b *minRateBody) finish() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.left = true
-	if !b.ends.IsZero() {
-		_ = b.connection.SetReadDeadline(b.ends) // the server waits for that read, and then sets a deadline of its own
+
+	b.finished = true
+	if !b.readDeadline.IsZero() {
+		// The server waits for the read in progress, and then sets a deadline of its own.
+		_ = b.connection.SetReadDeadline(b.readDeadline)
 	}
 }
 
-// Close leaves that to the server, which does it after the handler: over HTTP/1 it reads what the client still has to send, and the client
-// is not to keep the lock by that.
-func (*hurried) Close() error { return nil }
+// Close does nothing; the server closes the body after the handler. Over HTTP/1 closing reads the
+// rest of the body, which would let a slow client keep the lock.
+func (*minRateBody) Close() error { return nil }
