@@ -6,24 +6,28 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// Param reads a parameter of the path; "*" is the rest of a path. The value is the same however the path was escaped:
-// decoded once. It differs from c.Param where echo leaves the value escaped.
+// Param returns a key function for a path parameter. The value is decoded exactly once, so it does
+// not depend on how the client escaped the path. It differs from c.Param where echo leaves the
+// value escaped. The name "*" selects the rest of the path.
 //
-// A parameter that the route does not declare is answered 500 and logged, and so is any parameter in Pre.
+// If the route does not declare the parameter, the response is 500 and the mistake is logged.
+// The same happens in a middleware added by Pre, which runs before the router.
 func Param(name string) KeyFunc {
 	return web.Param(name, func(c *echo.Context) web.PathParam {
 		value, declared := c.PathValues().Get(name)
-		return web.PathParam{Value: value, Route: c.Path(), Declared: declared, Escaped: escaped(c)}
+		return web.PathParam{Value: value, Route: c.Path(), Declared: declared, Escaped: paramsAreEscaped(c)}
 	})
 }
 
-// escaped tells whether parameters have arrived as they stand in the path. The router's configuration decides that, and does not
-// show it; but decoding makes a text shorter, so with decoded values the route gives another path.
-func escaped(c *echo.Context) bool {
+// paramsAreEscaped reports whether the path parameters are still percent-encoded. That depends on router
+// settings that a middleware cannot see. Decoding shortens a value, so only undecoded values
+// reproduce the raw path.
+func paramsAreEscaped(c *echo.Context) bool {
 	path := c.Request().URL.RawPath
-	if path == "" { // no other than the decoded one
+	if path == "" {
 		return false
 	}
+
 	var values []any
 	for _, v := range c.PathValues() {
 		values = append(values, v.Value)

@@ -8,13 +8,19 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// Param reads a parameter of the path; "*" is the rest of a path. The value is the same however the path was escaped:
-// decoded once. It differs from c.Param where echo leaves the value escaped.
+// Param returns a key function for a path parameter. The value is decoded exactly once, so it does
+// not depend on how the client escaped the path. It differs from c.Param where echo leaves the
+// value escaped. The name "*" selects the rest of the path.
 //
-// A parameter that the route does not declare is answered 500 and logged, and so is any parameter in Pre.
+// If the route does not declare the parameter, the response is 500 and the mistake is logged.
+// The same happens in a middleware added by Pre, which runs before the router.
 func Param(name string) KeyFunc {
 	return web.Param(name, func(c echo.Context) web.PathParam {
-		return web.PathParam{Value: c.Param(name), Route: c.Path(), Declared: slices.Contains(c.ParamNames(), name),
-			Escaped: c.Request().URL.RawPath != ""} // echo matches the decoded path only where there is no other
+		return web.PathParam{
+			Value:    c.Param(name),
+			Route:    c.Path(),
+			Declared: slices.Contains(c.ParamNames(), name),
+			Escaped:  c.Request().URL.RawPath != "", // echo matches RawPath whenever it is set.
+		}
 	})
 }

@@ -8,26 +8,31 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// Param reads a parameter of the path. The value is the same however the path was escaped: decoded once, also where
-// UnescapePathValues is off and c.Param leaves that to the handler.
+// Param returns a key function for a path parameter. The value is decoded exactly once, so it does
+// not depend on how the client escaped the path. That also holds if UnescapePathValues is off and
+// c.Param returns the escaped value.
 //
-// A parameter that the route does not declare is answered 500 and logged.
+// If the route does not declare the parameter, the response is 500 and the mistake is logged.
 func Param(name string) KeyFunc {
 	return web.Param(name, func(c *gin.Context) web.PathParam {
 		value, declared := c.Params.Get(name)
 		p := web.PathParam{Value: value, Route: c.FullPath(), Declared: declared}
-		if strings.ContainsAny(value, "% ") { // else it is the same however gin has read it
-			// A handler cannot ask whether the engine has decoded the values. But they come from one of these.
+
+		// Without these characters the value is the same whether or not gin decoded it.
+		if strings.ContainsAny(value, "% ") {
+			// A middleware cannot see the engine's settings, so find out which form of the path
+			// the values came from.
 			matched := matchedPath(c)
-			p.Escaped = !sameButSlashes(matched, c.Request.URL.Path)
-			// With UseRawPath or UseEscapedPath gin takes a plus sign for a space.
-			p.Unclear = p.Escaped && !sameButSlashes(matched, c.Request.URL.EscapedPath())
+			p.Escaped = !equalIgnoringSlashes(matched, c.Request.URL.Path)
+
+			// With UseRawPath or UseEscapedPath, gin decodes a plus sign as a space.
+			p.Unclear = p.Escaped && !equalIgnoringSlashes(matched, c.Request.URL.EscapedPath())
 		}
 		return p
 	})
 }
 
-// matchedPath is the path as gin has matched it: the route with its parameters filled in.
+// matchedPath returns the path that gin matched: the route with its parameters filled in.
 func matchedPath(c *gin.Context) string {
 	path, route := "", c.FullPath()
 	for _, p := range c.Params {
@@ -40,10 +45,10 @@ func matchedPath(c *gin.Context) string {
 	return path + colons.Replace(route)
 }
 
-// colons reads a route's text, in which a colon that begins no parameter is escaped.
+// colons unescapes the literal colons in a route.
 var colons = strings.NewReplacer(`\:`, ":")
 
-// sameButSlashes compares without slashes, of which RemoveExtraSlash leaves some out.
-func sameButSlashes(a, b string) bool {
+// equalIgnoringSlashes reports whether a and b are equal apart from slashes, which RemoveExtraSlash drops.
+func equalIgnoringSlashes(a, b string) bool {
 	return strings.ReplaceAll(a, "/", "") == strings.ReplaceAll(b, "/", "")
 }

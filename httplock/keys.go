@@ -6,43 +6,46 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// KeyFunc reads the key of a request. Requests with equal keys never run at once. An error, or an empty key, is answered
-// 400; the error's text is not shown to the client. It is called from many goroutines.
+// KeyFunc returns the lock key of a request. Requests with equal keys never run at the same time.
+// An error or an empty key results in 400, and the text of your error is not shown to the client.
+// A KeyFunc is called concurrently.
 //
-// The functions of this package give "name:value", and the value is what the handler reads, in whatever way: where the
-// request gives the name twice, be it once in the query and once in the body, nobody can tell which one the handler will
-// go by, and that is an error like a value that is missing, empty or malformed. So is a key over 4 KB. Colons, backslashes
-// and braces in values are escaped: a client reaches no other name, and no slot of a Redis Cluster. A function of your
-// own gives its key as it is; wrap it in Named to have what the client sent escaped.
+// The key functions of this package return "name:value", where the value is the one that the
+// handler reads. They reject a request that gives the name different values, for example one in the
+// query and another in the body, and a key longer than 4 KiB. They escape colons, backslashes and
+// braces in the value, so a client can neither reach another name nor choose a Redis Cluster slot.
+// The result of your own function is used as it is. Wrap it in [Named] to have it escaped.
 type KeyFunc func(r *http.Request) (string, error)
 
-// Header reads a header. An Idempotency-Key is the same in quotes, as the IETF's draft has it, and without.
+// Header returns a key function for a header. An Idempotency-Key may be quoted, as in the IETF
+// draft, or bare.
 func Header(name string) KeyFunc { return web.Keyed(name, web.Header(name)) }
 
-// Query reads a parameter of the URL's query. A body that has fields, a form or JSON, is read too, and must not give the
-// name again: see WithMaxBody. XML, YAML and the like could, and are refused.
+// Query returns a key function for a query parameter. If the body is of a type that handlers bind,
+// such as a form or JSON, it is buffered too (see [WithMaxBody]) and must not give the name a
+// different value.
 func Query(name string) KeyFunc { return web.Keyed(name, web.Query(name)) }
 
-// Cookie reads a cookie.
+// Cookie returns a key function for a cookie.
 func Cookie(name string) KeyFunc { return web.Keyed(name, web.Cookie(name)) }
 
-// Form reads a field of the body, urlencoded or multipart. The body is given back whole. See WithMaxBody.
+// Form returns a key function for a field of a URL-encoded or multipart body. The handler can still
+// read the whole body. See [WithMaxBody].
 func Form(name string) KeyFunc { return web.Keyed(name, web.Form(name)) }
 
-// JSON reads a string or number of the JSON body, whose type must be application/json if the client says one. The path
-// names members of objects with dots between them: "order.id". The body is given back whole. See WithMaxBody.
-//
-// Members on the path that are given twice, or differ only in letter case, are refused as repeated. 42 and 42.0 are one
-// key.
+// JSON returns a key function for a string or number in a JSON body. The path lists member names,
+// separated by dots: "order.id". Names match in any letter case, as in encoding/json, and 42 and
+// 42.0 are the same key. The handler can still read the whole body. See [WithMaxBody].
 func JSON(path string) KeyFunc { return web.Keyed(path, web.JSON(path)) }
 
-// BodyHash gives "body:" and the SHA-256 of the body in hexadecimal digits: the same submission twice. The body is given
-// back whole. See WithMaxBody.
+// BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.
+// The handler can still read the whole body. See [WithMaxBody].
 func BodyHash() KeyFunc { return web.Keyed("body", web.BodyHash) }
 
-// Named gives the key another name: Named("order", Param("id")) is "order:42". With a key function from elsewhere its
-// whole result is the value.
+// Named replaces the name of a key: Named("order", Param("id")) produces "order:42". If key is your
+// own function, its whole result is the value.
 func Named(name string, key KeyFunc) KeyFunc { return web.Named(name, key) }
 
-// Join makes one key of several, by core.JoinKey: unambiguous whatever the parts contain.
+// Join combines several keys into one, which is unambiguous whatever the parts contain. See
+// [github.com/latchkit/latchkit/core.JoinKey].
 func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }

@@ -8,35 +8,36 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// Param reads a parameter of the path as http.ServeMux knows it: {name} or {name...} in the route's pattern. The value
-// is the same however the path was escaped.
+// Param returns a key function for a path parameter of [http.ServeMux]: {name} or {name...}. The
+// value does not depend on how the client escaped the path. For other routers see [URLParam].
 //
-// A parameter that the pattern does not declare is answered 500 and logged, and so is a middleware that stands outside
-// the router, where the path has no parameters yet. For other routers see URLParam.
+// If the route does not declare the parameter, the response is 500 and the mistake is logged.
+// The same happens if the middleware wraps the router, because parameters are not set yet there.
 func Param(name string) KeyFunc {
-	return web.Param(name, func(r *http.Request) web.PathParam { return param(r, name, r.PathValue(name)) })
+	return web.Param(name, func(r *http.Request) web.PathParam { return pathParam(r, name, r.PathValue(name)) })
 }
 
-// URLParam reads a parameter of the path through the router's own function, such as chi.URLParam:
+// URLParam returns a key function that reads a path parameter through the router's own function:
 //
 //	httplock.By(httplock.URLParam("order", chi.URLParam))
 //
-// Get must give the value as chi does: as it stands in r.URL.RawPath where that is set, decoded otherwise. It is then
-// decoded here, so that the value is the same however the path was escaped.
+// get must behave like chi's: it returns the value as it is in r.URL.RawPath if that is set, and
+// decoded otherwise. URLParam decodes the former, so the value does not depend on how the client
+// escaped the path.
 func URLParam(name string, get func(r *http.Request, name string) string) KeyFunc {
 	admit.RequireFunc("URLParam", get)
 	return web.Param(name, func(r *http.Request) web.PathParam {
-		p := param(r, name, get(r, name))
+		p := pathParam(r, name, get(r, name))
 		p.Escaped = r.URL.RawPath != ""
 		return p
 	})
 }
 
-func param(r *http.Request, name, value string) web.PathParam {
+func pathParam(r *http.Request, name, value string) web.PathParam {
 	return web.PathParam{Value: value, Route: r.Pattern, Declared: value != "" || declares(r.Pattern, name)}
 }
 
-// declares tells whether a pattern of ServeMux or chi has a parameter of that name: {name}, {name...} or {name:regexp}.
+// declares reports whether a ServeMux or chi pattern has {name}, {name...} or {name:regexp}.
 func declares(pattern, name string) bool {
 	for rest := pattern; ; {
 		_, after, found := strings.Cut(rest, "{"+name)

@@ -12,22 +12,22 @@ import (
 // Value reads a value from a request of type C.
 type Value[C comparable] = func(C) (string, error)
 
-// Keyed makes the key function "name:value".
+// Keyed returns a key function that produces "name:value", with the value escaped.
 func Keyed[C comparable](name string, value Value[C]) Value[C] {
-	return keyFunc(name+":", func(request C) (string, error) {
+	return newKeyFunc(&keySource[C]{name: name, value: func(request C) (string, error) {
 		v, err := value(request)
 		if err == nil && v == "" {
 			err = admit.Missing("the value of the key " + quoted(name))
 		}
 		return admit.Escape(v), err
-	})
+	}})
 }
 
-// Join makes one key of several, unambiguously: see core.JoinKey. The first error wins, and so does the first empty key:
-// it would not show in the whole.
+// Join returns a key function that combines several keys by [core.JoinKey]. It stops at the first
+// error, and at the first empty key, which would go unnoticed in the joined key.
 func Join[C comparable, F ~func(C) (string, error)](keys []F) F {
 	admit.RequireKeys("Join", keys)
-	return keyFunc("", func(request C) (string, error) {
+	return newKeyFunc(&keySource[C]{value: func(request C) (string, error) {
 		parts := make([]string, len(keys))
 		for i, key := range keys {
 			part, err := key(request)
@@ -37,55 +37,72 @@ func Join[C comparable, F ~func(C) (string, error)](keys []F) F {
 			parts[i] = part
 		}
 		return core.JoinKey(parts...), nil
-	})
+	}})
 }
 
-// Named gives the key another name, or one to a key of Join. The result of any other function is a value as a whole.
+// Named replaces the name of a key, or adds one to a joined key. The whole result of a user's own
+// function becomes the value.
 func Named[C comparable](name string, key Value[C]) Value[C] {
 	admit.RequireName("Named", name)
 	admit.RequireFunc("Named", key)
-	ours := sourceOf(key)
-	if ours == nil {
+
+	source := sourceOf(key)
+	if source == nil {
 		return Keyed(name, key)
 	}
-	return keyFunc(name+":", func(request C) (string, error) {
-		value, err := ours.value(request)
+	return newKeyFunc(&keySource[C]{name: name, value: func(request C) (string, error) {
+		value, err := source.value(request)
 		return admit.WithoutBraces(value), err
-	})
+	}})
 }
 
-// keyFunc makes a key function. Named needs the value without its name, but can only call a key function: so ours, called
-// with the zero request, return an error that holds the value's reader. sourceOf knows ours by their code, and calls no
-// others: so the compiler must not copy that code into keyFunc's callers.
+// keySource is a key function taken apart.
+type keySource[C comparable] struct {
+	name  string   // empty for a joined key
+	value Value[C] // returns the escaped value
+}
+
+// Error lets a keySource travel as the error of a key function. See newKeyFunc.
+func (*keySource[C]) Error() string { return "latchkit: no request to read a key from" }
+
+// newKeyFunc returns the key function for source.
+//
+// Named needs the value without its name, but a KeyFunc is a plain function that can only be
+// called. So, when called with the zero request, the function returns its source as the error.
+// sourceOf recognizes these functions by their code pointer, which inlining would duplicate.
 //
 //go:noinline
-func keyFunc[C comparable](prefix string, value Value[C]) Value[C] {
+func newKeyFunc[C comparable](source *keySource[C]) Value[C] {
 	return func(request C) (string, error) {
-		var nobody C
-		if request == nobody {
-			return "", &source[C]{value}
+		var zero C
+		if request == zero {
+			return "", source
 		}
-		v, err := value(request)
-		if err != nil || v == "" {
+
+		value, err := source.value(request)
+		switch {
+		case err != nil || value == "":
 			return "", err
+		case source.name == "":
+			return value, nil
+		default:
+			return source.name + ":" + value, nil
 		}
-		return prefix + v, nil
 	}
 }
 
-// source is a key without its name. The value is escaped.
-type source[C comparable] struct{ value Value[C] }
-
-func (*source[C]) Error() string { return "latchkit: no request to read a key from" }
-
-// sourceOf returns the source of a key function that keyFunc has made, and nil for any other, which is not called.
-func sourceOf[C comparable](key Value[C]) (s *source[C]) {
-	if reflect.ValueOf(key).Pointer() == reflect.ValueOf(keyFunc[C]("", nil)).Pointer() {
-		var nobody C
-		_, err := key(nobody)
-		_ = errors.As(err, &s)
+// sourceOf returns the source of a function made by newKeyFunc. For any other function it returns
+// nil without calling it.
+func sourceOf[C comparable](key Value[C]) *keySource[C] {
+	if reflect.ValueOf(key).Pointer() != reflect.ValueOf(newKeyFunc[C](nil)).Pointer() {
+		return nil
 	}
-	return s
+
+	var zero C
+	var source *keySource[C]
+	_, err := key(zero)
+	errors.As(err, &source)
+	return source
 }
 
 func quoted(s string) string { return strconv.Quote(s) }

@@ -6,16 +6,17 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// PathParam is a parameter of the path as a router has it.
+// PathParam is a path parameter as a router reports it.
 type PathParam struct {
 	Value    string
-	Route    string // the pattern, for the log
-	Declared bool   // in the pattern
-	Escaped  bool   // the value is as it stands in the path
-	Unclear  bool   // nobody can tell whether it is
+	Route    string // the route's pattern, for logs
+	Declared bool   // the pattern has this parameter
+	Escaped  bool   // Value is still percent-encoded
+	Unclear  bool   // the router may have changed Value in an unknown way
 }
 
-// Param reads a parameter of the path. The value is the same however the path was escaped: decoded once.
+// Param returns a key function for a path parameter. The value is decoded exactly once, so it does
+// not depend on how the client escaped the path.
 func Param[C comparable](name string, find func(C) PathParam) Value[C] {
 	admit.RequireName("Param", name)
 	what := "path parameter " + quoted(name)
@@ -23,8 +24,8 @@ func Param[C comparable](name string, find func(C) PathParam) Value[C] {
 		p := find(request)
 		switch {
 		case !p.Declared && p.Route == "":
-			return "", admit.NotDeclared(what + " of a request that has been through no router")
-		case !p.Declared: // says of which route, for a program has many
+			return "", admit.NotDeclared(what + " of a request that has not passed a router")
+		case !p.Declared:
 			return "", admit.NotDeclared(what + " of the route " + quoted(p.Route))
 		case p.Value == "":
 			return "", admit.Missing(what)
@@ -33,6 +34,7 @@ func Param[C comparable](name string, find func(C) PathParam) Value[C] {
 		case !p.Escaped:
 			return p.Value, nil
 		}
+
 		decoded, err := url.PathUnescape(p.Value)
 		if err != nil {
 			return "", admit.Malformed(what, err)

@@ -7,12 +7,12 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Header reads the only value of a header. An Idempotency-Key may stand in quotes or not.
+// Header reads a header. An Idempotency-Key may be quoted or bare.
 func Header(name string) Value[*http.Request] {
 	admit.RequireName("Header", name)
 	what := "header " + quoted(name)
 	switch canonical := textproto.CanonicalMIMEHeaderKey(name); canonical {
-	case "Host": // net/http keeps it apart
+	case "Host": // net/http removes it from r.Header.
 		return func(r *http.Request) (string, error) { return admit.Only(what, r.Host) }
 	case "Idempotency-Key":
 		return func(r *http.Request) (string, error) { return admit.IdempotencyKey(what, r.Header[canonical]...) }
@@ -21,7 +21,7 @@ func Header(name string) Value[*http.Request] {
 	}
 }
 
-// Cookie reads the only cookie of that name.
+// Cookie reads a cookie.
 func Cookie(name string) Value[*http.Request] {
 	admit.RequireName("Cookie", name)
 	what := "cookie " + quoted(name)
