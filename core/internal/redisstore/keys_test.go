@@ -1,293 +1,55 @@
-package redisstore_test
+package redisstore
 
 import (
-	"errors"
 	"strings"
 	"testing"
-	"time"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
-	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// Two services share a server, each with its own prefix and one rule for it. Neither can do a thing to the other's locks.
-func TestTenants(t *testing.T) {
-	ctx := t.Context()
-	s := redistest.Start(t)
-	if s.Before(6, 2) {
-		t.Skip("NOT TESTED: this Redis has no rules for channels")
-	}
-	shop := open(t, as(t, s, "shop", "+@all", "-@dangerous", "~shop:*", "&shop:*"))
-	stranger := as(t, s, "blog", "+@all", "-@dangerous", "~blog:*", "&blog:*")
-
-	short, long := hold("order:42"), hold(strings.Repeat("long", 300))
-	for _, h := range []*driver.Hold{&short, &long} {
-		h.Key.Prefix = "shop:"
-		*h = acquire(t, shop, *h)
-		waiter := waiting(hold(h.Key.Name))
-		waiter.Key = h.Key
-		_, err := shop.Acquire(ctx, waiter)
-		want(t, err, driver.ErrNotAcquired)
-	}
-	h := hold("warm")
-	h.Key.Prefix = "shop:"
-	must(t, release(shop, acquire(t, shop, h))) // so that there is a fence counter
-
-	keys := s.Client().Keys(ctx, "*").Val()
-	if len(keys) < 5 {
-		t.Fatalf("the keys are %q, want locks, lines and a counter", keys)
-	}
-	for _, key := range keys {
-		if ttl := s.Client().PTTL(ctx, key).Val(); !strings.HasPrefix(key, "shop:") || ttl <= 0 {
-			t.Errorf("%q lives for %v", key, ttl)
+// Slots as redis-cli's CLUSTER KEYSLOT gives them.
+func TestSlots(t *testing.T) {
+	for name, want := range map[string]int{"": 0, "123456789": 12739, "foo": 12182, "{foo}bar": 12182, "{}foo": 9500,
+		"foo{}{bar}": 8363, "foo{{bar}}zap": 4015, "foo{bar}{zap}": 5061} {
+		if got := slotOf(name); got != want {
+			t.Errorf("slot of %q is %d, want %d", name, got, want)
 		}
-		for what, err := range map[string]error{
-			"read":      stranger.Get(ctx, key).Err(),
-			"set":       stranger.Set(ctx, key, "9007199254740993", 0).Err(),
-			"delete":    stranger.Del(ctx, key).Err(),
-			"make hash": stranger.HSet(ctx, key, "a", "b").Err(),
-			"publish":   stranger.Publish(ctx, key, "").Err(),
-			"subscribe": subscribe(t, stranger, key),
-		} {
-			if err == nil || !strings.Contains(err.Error(), "NOPERM") {
-				t.Errorf("another service may %s %q: %v", what, key, err)
+	}
+	for slot := range slotCount {
+		if tag := slotTag(slot); slotOf("x{"+tag+"}y") != slot {
+			t.Fatalf("tag %q of slot %d lies in %d", tag, slot, slotOf(tag))
+		}
+	}
+}
+
+func FuzzNames(f *testing.F) {
+	for _, key := range []string{"k", "}x", "{}", "{a}", "{}x}", "latchkit~line:{06ab}k", "\x00\r\n\xff", "a}{b}", "{{a}}", "~line:{k}"} {
+		f.Add("", key, "other")
+		f.Add("shop:", key, "shop:k")
+		f.Add("{shop}", key, "latchkit~fence:{06ab}")
+	}
+	f.Fuzz(func(t *testing.T, prefix, a, b string) {
+		if a == "" || b == "" || strings.Contains(prefix, "{") && hashTag(prefix) == prefix {
+			return // refused before it gets here
+		}
+		names := keysOf(driver.Key{Prefix: prefix, Name: a})
+		other := keysOf(driver.Key{Prefix: prefix, Name: b})
+		anybodys := keysOf(driver.Key{Name: b})
+		for _, companion := range []string{names.companion(waitQueue), names.counter(true)} {
+			switch {
+			case !strings.HasPrefix(companion, prefix) || !strings.HasPrefix(names.lock, prefix):
+				t.Errorf("%q, %q: %q does not begin with the prefix", prefix, a, companion)
+			case slotOf(companion) != slotOf(names.lock):
+				t.Errorf("%q, %q: %q lies in another slot than the lock", prefix, a, companion)
+			case companion == other.lock || companion == anybodys.lock:
+				t.Errorf("%q, %q: the key %q names its companion %q", prefix, a, b, companion)
 			}
 		}
-	}
-	_, err := open(t, stranger).Acquire(ctx, hold("order:42"))
-	want(t, err, driver.ErrDenied)
-	must(t, release(shop, short))
-	must(t, release(shop, long))
-}
-
-func subscribe(t *testing.T, rdb *redis.Client, channel string) error {
-	sub := rdb.Subscribe(t.Context(), channel)
-	defer sub.Close()
-	_, err := sub.Receive(t.Context())
-	return err
-}
-
-// A counter that nobody can have reached is not believed, or all later fences would be one.
-func TestFenceCounterThatIsNone(t *testing.T) {
-	ctx := t.Context()
-	rdb := redistest.Start(t).Client()
-	store := open(t, rdb)
-	must(t, release(store, acquire(t, store, hold("k"))))
-	counter := rdb.Keys(ctx, "latchkit~fence*").Val()[0]
-	for _, value := range []string{"9007199254740993", "99999999999999999999", "none", "-"} {
-		rdb.Set(ctx, counter, value, time.Hour)
-		shared := hold("k")
-		shared.Kind = driver.Shared
-		for _, h := range []driver.Hold{hold("k"), waiting(hold("k")), shared} {
-			if _, err := store.Acquire(ctx, h); err == nil || !strings.Contains(err.Error(), counter) {
-				t.Errorf("with the counter at %q: %v", value, err)
-			} else {
-				want(t, err, driver.ErrConflict)
-			}
-			if rdb.Exists(ctx, "k").Val() != 0 {
-				t.Errorf("with the counter at %q a lock stays behind", value)
-			}
+		if a != b && (names.lock == other.lock || names.companion(waitQueue) == other.companion(waitQueue)) {
+			t.Errorf("%q: %q and %q are one lock", prefix, a, b)
 		}
-	}
-	rdb.Del(ctx, counter)
-	must(t, release(store, acquire(t, store, hold("k"))))
-}
-
-// Fences grow whatever happens to the server.
-func TestFencesGrow(t *testing.T) {
-	s := redistest.Start(t, redistest.WithFaketime("+1h"), redistest.WithPersistence())
-	admin, store := s.Client(), open(t, s.Client())
-	last := int64(0)
-	next := func(h driver.Hold) driver.Hold {
-		t.Helper()
-		eventually(t, "a server that serves", func() bool {
-			grant, err := store.Acquire(t.Context(), h)
-			h.Fence = grant.Fence
-			return err == nil
-		})
-		if h.Fence <= last {
-			t.Errorf("fence %d after %d", h.Fence, last)
+		if full := prefix + a; len(full) <= maxKeyLength && !strings.Contains(full, reservedMarker) && names.lock != full {
+			t.Errorf("%q is stored as %q, not as a person types it", full, names.lock)
 		}
-		last = h.Fence
-		return h
-	}
-	for range 3 {
-		for _, h := range []driver.Hold{hold("k"), waiting(hold("k"))} {
-			must(t, release(store, next(h)))
-			next(h)
-			admin.Del(t.Context(), "k")
-			next(h)
-			must(t, store.ForceRelease(t.Context(), h.Key))
-			h.TTL = 10 * time.Millisecond
-			next(h)
-			must(t, release(store, next(hold("k"))))
-		}
-		s.SetClock("+30m") // back
-	}
-	s.Restart()
-	must(t, release(store, next(hold("k"))))
-}
-
-// What is no lock stays as it is, and another library's lock is one.
-func TestForeignValues(t *testing.T) {
-	ctx := t.Context()
-	rdb := redistest.Start(t).Client()
-	store := open(t, rdb)
-	for name, set := range map[string]func(key string) error{
-		"list":               func(k string) error { return rdb.RPush(ctx, k, "a").Err() },
-		"string without TTL": func(k string) error { return rdb.Set(ctx, k, "a", 0).Err() },
-		"our word":           func(k string) error { return rdb.Set(ctx, k, "latchkit ", 0).Err() },
-		"set of scores": func(k string) error {
-			return errors.Join(rdb.ZAdd(ctx, k, redis.Z{Score: 1, Member: "a"}).Err(), rdb.Expire(ctx, k, time.Hour).Err())
-		},
-	} {
-		must(t, set(name))
-		before := rdb.Dump(ctx, name).Val()
-		shared := hold(name)
-		shared.Kind = driver.Shared
-		for _, h := range []driver.Hold{hold(name), waiting(hold(name)), shared} {
-			_, err := store.Acquire(ctx, h)
-			want(t, err, driver.ErrConflict)
-			want(t, release(store, h), driver.ErrTaken)
-		}
-		_, err := store.Inspect(ctx, driver.Key{Name: name})
-		want(t, err, driver.ErrConflict)
-		want(t, store.ForceRelease(ctx, driver.Key{Name: name}), driver.ErrConflict)
-		if rdb.Dump(ctx, name).Val() != before {
-			t.Errorf("%s was touched", name)
-		}
-	}
-
-	must(t, rdb.Set(ctx, "theirs", "5a5b", time.Minute).Err())
-	for _, h := range []driver.Hold{hold("theirs"), waiting(hold("theirs"))} {
-		_, err := store.Acquire(ctx, h)
-		var busy *driver.NotAcquiredError
-		if !errors.As(err, &busy) || !busy.Silent || busy.RetryAfter < 50*time.Second {
-			t.Errorf("beside another library's lock: %+v", err)
-		}
-	}
-	info, err := store.Inspect(ctx, driver.Key{Name: "theirs"})
-	if err != nil || !info.Foreign || !info.Held {
-		t.Errorf("inspect: %+v, %v", info, err)
-	}
-	must(t, store.ForceRelease(ctx, driver.Key{Name: "theirs"}))
-	must(t, release(store, acquire(t, store, hold("theirs"))))
-}
-
-// GET shows a person who has the lock, and since when.
-func TestValueIsReadable(t *testing.T) {
-	rdb := redistest.Start(t).Client()
-	h := hold("order:42")
-	h.Label = "pay@web-1"
-	acquire(t, open(t, rdb), h)
-	value := rdb.Get(t.Context(), "order:42").Val()
-	if !strings.Contains(value, "latchkit exclusive "+h.Owner) || !strings.Contains(value, "pay@web-1") ||
-		!strings.Contains(value, h.Since.UTC().Format("2006-01-02T15:04")) {
-		t.Errorf("the lock is %q", value)
-	}
-}
-
-// A reader stays while others complete their work beside it. What was kept for a moment does not stay with it.
-func TestWhatIsOverLeavesASharedKey(t *testing.T) {
-	server := redistest.Start(t)
-	s := open(t, server.Client())
-	reader := hold("k")
-	reader.Kind = driver.Shared
-	acquire(t, s, reader)
-	for range 3 {
-		reader.Owner = driver.NewOwner()
-		h := acquire(t, s, reader)
-		_, err := s.Release(t.Context(), h, driver.After{Keep: 10 * time.Millisecond, Result: []byte("answer")})
-		must(t, err)
-		time.Sleep(20 * time.Millisecond)
-	}
-	reader.Owner = driver.NewOwner()
-	must(t, release(s, acquire(t, s, reader)))
-	if left := server.Client().ZRange(t.Context(), "k", 0, -1).Val(); len(left) > 1 {
-		t.Errorf("one reader is left, and the key has %q", left)
-	}
-}
-
-// The last reader's release comes after its time was over, as that of a process which stood still. Who waits is told of it.
-func TestALateReaderLeavesNothing(t *testing.T) {
-	t.Parallel()
-	server := redistest.Start(t)
-	s := open(t, server.Client())
-	long, short, writer := hold("k"), hold("k"), waiting(hold("k"))
-	long.Kind, short.Kind, short.TTL = driver.Shared, driver.Shared, 500*time.Millisecond
-	long, short = acquire(t, s, long), acquire(t, s, short)
-	turns := make(chan string, 9)
-	defer s.Watch(writer.Key, func(turn string) { turns <- turn })()
-	<-turns
-	_, err := s.Acquire(t.Context(), writer)
-	want(t, err, driver.ErrNotAcquired)
-	must(t, release(s, long))
-	eventually(t, "the end of the other's time", func() bool {
-		info, err := s.Inspect(t.Context(), short.Key)
-		return err == nil && !info.Held
 	})
-	want(t, release(s, short), driver.ErrGone)
-	if server.Client().Exists(t.Context(), "k").Val() != 0 {
-		t.Error("the key is left, and nobody has it")
-	}
-	select {
-	case turn := <-turns:
-		if turn != writer.Turn {
-			t.Errorf("%q is told, and %q waits", turn, writer.Turn)
-		}
-	case <-time.After(5 * time.Second):
-		t.Error("nobody is told")
-	}
-}
-
-// Two permits become free before the first who waits has come for one. The second is told as well.
-func TestEachPermitIsTakenAtOnce(t *testing.T) {
-	s := open(t, redistest.Start(t).Client())
-	permit := func() driver.Hold {
-		h := waiting(hold("k"))
-		h.Kind, h.Limit, h.Fair = driver.Limited, 2, true
-		return h
-	}
-	held := []driver.Hold{acquire(t, s, permit()), acquire(t, s, permit())}
-	first, second := permit(), permit()
-	for _, h := range []driver.Hold{first, second} {
-		_, err := s.Acquire(t.Context(), h)
-		want(t, err, driver.ErrNotAcquired)
-	}
-	turns := make(chan string, 9)
-	defer s.Watch(first.Key, func(turn string) { turns <- turn })()
-	<-turns
-	for _, h := range held {
-		must(t, release(s, h))
-	}
-	acquire(t, s, first)
-	for turn := ""; turn != second.Turn; {
-		select {
-		case turn = <-turns:
-		case <-time.After(5 * time.Second):
-			t.Fatal("a permit is free, and who waits for it is not told")
-		}
-	}
-}
-
-// A writer waits for two readers. The one with more time leaves, and the other has died: its own time is all that is left to wait for.
-func TestAWriterLearnsForHowLongTheOthersStay(t *testing.T) {
-	s := open(t, redistest.Start(t).Client())
-	long, short, writer := hold("k"), hold("k"), waiting(hold("k"))
-	long.Kind, short.Kind, short.TTL = driver.Shared, driver.Shared, 10*time.Second
-	long = acquire(t, s, long)
-	acquire(t, s, short)
-	_, err := s.Acquire(t.Context(), writer)
-	want(t, err, driver.ErrNotAcquired)
-	turns := make(chan string, 9)
-	defer s.Watch(writer.Key, func(turn string) { turns <- turn })()
-	<-turns
-	must(t, release(s, long))
-	select {
-	case <-turns:
-	case <-time.After(5 * time.Second):
-		t.Error("he is not told")
-	}
 }

@@ -15,13 +15,13 @@ import (
 // Its KEYS are the locks, their companions, and the fence counter; its ARGV the value of each hold, the greatest fence, the TTL, and
 // what else a single request brings.
 type script struct {
-	how, text any     // EVALSHA and the hash, or EVAL and the source
-	companion string  // of which key it knows beside each lock
-	whole     *script // the same with EVAL
+	how, text any       // EVALSHA and the hash, or EVAL and the source
+	companion companion // of which key it knows beside each lock
+	whole     *script   // the same with EVAL
 }
 
 // newScript reads a file of lua/, which says what it is given and what it answers. before is put in front of it.
-func newScript(file, companion, before string) *script {
+func newScript(file string, companion companion, before string) *script {
 	source := before + includes.ReplaceAllStringFunc(read(file), func(line string) string { return read(includes.FindStringSubmatch(line)[1]) })
 	return &script{"EVALSHA", redis.NewScript(source).Hash(), companion, &script{"EVAL", source, companion, nil}}
 }
@@ -40,18 +40,18 @@ func read(file string) string {
 }
 
 // run has the server of r's key run the script. One that does not know it is sent the whole text.
-func (s *script) run(rt *route, r *request, args ...any) (reply, error) {
+func (s *script) run(rt *router, r *request, args ...any) (reply, error) {
 	r.action, r.args = s, args
-	err := rt.one(r)
-	if err != nil && says(err, "NOSCRIPT") {
+	err := rt.execute(r)
+	if err != nil && hasErrorPrefix(err, "NOSCRIPT") {
 		r.action = s.whole
-		err = rt.one(r)
+		err = rt.execute(r)
 	}
 	if err != nil {
-		return nil, rt.explain(r, err)
+		return nil, rt.classifyError(r, err)
 	}
-	if !rt.settled.Load() && (rt.bySlot.Load() || r.counter != r.keys.counter(true)) {
-		rt.settled.Store(true)
+	if !rt.counterKnown.Load() && (rt.counterPerSlot.Load() || r.counter != r.keys.counter(true)) {
+		rt.counterKnown.Store(true)
 	}
 	answer := r.commands[0].(*redis.Cmd).Val()
 	array, _ := answer.([]any)
@@ -70,7 +70,7 @@ func (s *script) add(pipeline []redis.Cmder, requests []*request) []redis.Cmder 
 	args[0], args[1], args[2] = s.how, s.text, 2*n+1
 	keys, values := args[3:], args[2*n+4:]
 	for i, r := range requests {
-		keys[i], keys[n+i], values[i] = r.keys.lock, r.keys.companion(s.companion), r.who
+		keys[i], keys[n+i], values[i] = r.keys.lock, r.keys.companion(s.companion), r.value
 		fence = max(fence, r.fence)
 	}
 	keys[2*n] = first.counter
@@ -93,7 +93,7 @@ func at[T any](r reply, i int) (value T) {
 }
 
 // verdict returns the error that the first word means.
-func (r reply) verdict(asked *request) error {
+func (r reply) status(asked *request) error {
 	switch r.text(0) {
 	case "held":
 		return nil

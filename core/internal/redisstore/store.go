@@ -18,9 +18,9 @@ import (
 // Store implements driver.Backend, and of the rest of package driver Checker, Inspector and Sharded.
 type Store struct {
 	name    string
-	route   route
+	router  router
 	scripts scripts
-	watch   watcher
+	watcher watcher
 	// While the fence counter is ahead of the server's clock, as on the slowest node of a RedLock, plain commands take no lock. ahead is
 	// the deadline, in s, of the latest request that found it so: others of that second ask the script at once.
 	ahead atomic.Int64
@@ -33,13 +33,13 @@ type scripts struct{ acquire, extend, release, inspect *script }
 
 var ownScripts = scripts{ownScript("acquire"), ownScript("extend"), ownScript("release"), ownScript("inspect")}
 
-func ownScript(action string) *script { return newScript(action+".lua", "line", "") }
+func ownScript(action string) *script { return newScript(action+".lua", waitQueue, "") }
 
 // New returns a store that uses rdb, which stays the caller's: it is neither closed nor changed, and its settings for retries and
 // timeouts do not apply to our commands.
 func New(rdb redis.UniversalClient) *Store {
 	s := &Store{name: "redis", scripts: ownScripts, nodes: 1}
-	s.watch.rdb, s.route.wrong = rdb, s.route.to(rdb)
+	s.watcher.rdb, s.router.unusable = rdb, s.router.to(rdb)
 	return s
 }
 
@@ -47,35 +47,35 @@ func New(rdb redis.UniversalClient) *Store {
 func NewNode(rdb redis.UniversalClient, rank, nodes int) *Store {
 	s := New(rdb)
 	s.rank, s.nodes = rank, nodes
-	if s.route.cluster != nil {
-		s.route.wrong = fmt.Errorf("%w: a Cluster is no node of a RedLock, for it moves its keys: allowed is a client of one server",
+	if s.router.cluster != nil {
+		s.router.unusable = fmt.Errorf("%w: a Cluster is no node of a RedLock, for it moves its keys: allowed is a client of one server",
 			driver.ErrInvalidOption)
 	}
 	return s
 }
 
 // Check returns why the client that New was given cannot be used.
-func (s *Store) Check() error { return s.route.wrong }
+func (s *Store) Check() error { return s.router.unusable }
 
 // Name returns "redis".
 func (s *Store) Name() string { return s.name }
 
 // Node returns the address of key's server in a Cluster, as far as it is known.
 func (s *Store) Node(key driver.Key) string {
-	if master := s.route.master(namesOf(key)); master != nil {
+	if master := s.router.master(keysOf(key)); master != nil {
 		return master.Options().Addr
 	}
 	return ""
 }
 
 // Close ends the subscription.
-func (s *Store) Close() error { return s.watch.close() }
+func (s *Store) Close() error { return s.watcher.close() }
 
 // Do has the server carry out a command, where there is one only.
 func (s *Store) Do(ctx context.Context, command redis.Cmder) error {
 	r := newRequest(ctx, driver.Key{})
-	if err := s.route.do(r, command); err != nil {
-		return s.route.explain(r, err)
+	if err := s.router.do(r, command); err != nil {
+		return s.router.classifyError(r, err)
 	}
 	return nil
 }
@@ -83,51 +83,51 @@ func (s *Store) Do(ctx context.Context, command redis.Cmder) error {
 // requestFor returns a request about h.
 func requestFor(ctx context.Context, h driver.Hold) *request {
 	r := newRequest(ctx, h.Key)
-	r.who, r.fence, r.ttl = holdValue(h), h.Fence, millis(h.TTL)
+	r.value, r.fence, r.ttl = string(holdValue(h)), h.Fence, millis(h.TTL)
 	return r
 }
 
 // plain tells whether h is as most holds are: a string at its key. Only those go in batches.
-func (s *Store) plain(h driver.Hold) bool {
+func (s *Store) isBatchable(h driver.Hold) bool {
 	return h.Kind == driver.Exclusive && h.Join == "" && s.scripts == ownScripts
 }
 
 // Extend implements driver.Backend.
 func (s *Store) Extend(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
 	r := requestFor(ctx, h)
-	if s.plain(h) {
+	if s.isBatchable(h) {
 		r.batch = renewals
 	}
-	reply, err := s.scripts.extend.run(&s.route, r)
+	reply, err := s.scripts.extend.run(&s.router, r)
 	if err != nil {
 		return grant, err
 	}
-	return driver.Grant{Fence: h.Fence}, reply.verdict(r)
+	return driver.Grant{Fence: h.Fence}, reply.status(r)
 }
 
 // Release implements driver.Backend.
 func (s *Store) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
 	r := requestFor(ctx, h)
-	r.ttl, r.large = millis(after.Keep), len(after.Result) > mostResult
+	r.ttl, r.large = millis(after.Keep), len(after.Result) > maxBatchedResult
 	var args []any
 	if h.Turn != "" || after.Keep > 0 {
 		args = append(args, h.Kind.String()+" "+h.Turn)
-	} else if s.plain(h) {
+	} else if s.isBatchable(h) {
 		r.batch = releases
 	}
 	if after.Keep > 0 {
 		args = append(args, doneValue(h, after.Result), after.Late)
 	}
-	reply, err := s.scripts.release.run(&s.route, r, args...)
+	reply, err := s.scripts.release.run(&s.router, r, args...)
 	if reply.text(0) == "singly" {
 		r.batch = single
-		reply, err = s.scripts.release.run(&s.route, r)
+		reply, err = s.scripts.release.run(&s.router, r)
 	}
 	if err != nil {
 		return false, err
 	}
-	err = reply.verdict(r)
-	if (r.lost || r.anywhere) && after.Keep < driver.TripLimit && errors.Is(err, driver.ErrLost) {
+	err = reply.status(r)
+	if (r.replyLost || r.redirected) && after.Keep < driver.TripLimit && errors.Is(err, driver.ErrLost) {
 		err = nil // an earlier send of the same has ended it, or may have: if it has kept something, that would still be there
 	}
 	return reply.number(1) > 0, err
@@ -137,7 +137,7 @@ func (s *Store) Release(ctx context.Context, h driver.Hold, after driver.After) 
 func millis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
 // mostHolders is how many holders Inspect tells of.
-const mostHolders = 1000
+const maxHolders = 1000
 
 // Inspect implements driver.Inspector.
 func (s *Store) Inspect(ctx context.Context, key driver.Key) (driver.Info, error) {
@@ -153,10 +153,10 @@ func (s *Store) Inspect(ctx context.Context, key driver.Key) (driver.Info, error
 		info.Line = append(info.Line, driver.ReadTurn(turn))
 	}
 	for i := 2; i+1 < len(reply); i += 2 {
-		r, ours := parse(reply.text(i))
-		info.Held, info.Foreign, info.Completed = r.word != "done", !ours, r.word == "done"
+		r, ours := parseValue(reply.text(i))
+		info.Held, info.Foreign, info.Completed = r.kind != kindDone, !ours, r.kind == kindDone
 		info.Answer, _ = strconv.Atoi(string(r.result)) // the script counts them
-		switch r.word {
+		switch r.kind {
 		case driver.Shared.String():
 			info.Kind = driver.Shared
 		case driver.Limited.String():
@@ -176,12 +176,12 @@ func (s *Store) ForceRelease(ctx context.Context, key driver.Key) error {
 
 func (s *Store) inspect(ctx context.Context, key driver.Key, force string) (reply, error) {
 	r := newRequest(ctx, key)
-	answer, err := s.scripts.inspect.run(&s.route, r, force, mostHolders, driver.MostInLine)
+	answer, err := s.scripts.inspect.run(&s.router, r, force, maxHolders, driver.MostInLine)
 	if err != nil {
 		return nil, err
 	}
 	if _, ok := at[any](answer, 0).(int64); !ok {
-		err = answer.verdict(r)
+		err = answer.status(r)
 	}
 	return answer, err
 }

@@ -8,63 +8,75 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// holdValue returns what stands in Redis for a hold, and is compared with it as a whole when the hold is extended or released:
+const (
+	valuePrefix = "latchkit "
+	kindDone    = "done" // in place of the lock mode, once the work is completed
+)
+
+// holdValue returns the value that is stored for a hold. Extend and Release compare all of it.
 //
 //	latchkit exclusive <owner> <since> <label> <note> <fingerprint>
 //
-// The words are escaped as in a URL, so none has a space in it.
-func holdValue(h driver.Hold) string { return value(h.Kind.String(), h) }
+// The fields are percent-encoded, so none contains a space.
+func holdValue(h driver.Hold) []byte { return encodeValue(h.Kind.String(), h) }
 
-// doneValue returns what keeps others out when the work of a hold is done; what they are to be given follows as it is.
-func doneValue(h driver.Hold, result []byte) string {
-	done := value("done", h)
+// doneValue returns the value that marks the work of a hold as completed. The result, if there is
+// one, is appended without encoding.
+func doneValue(h driver.Hold, result []byte) []byte {
+	done := encodeValue(kindDone, h)
 	if result == nil {
 		return done
 	}
-	return done + " " + string(result)
+	return append(append(done, ' '), result...)
 }
 
-func value(word string, h driver.Hold) string {
+func encodeValue(kind string, h driver.Hold) []byte {
 	b := make([]byte, 0, 128)
-	b = append(b, mark...)
-	b = append(b, word...)
+	b = append(b, valuePrefix...)
+	b = append(b, kind...)
 	b = append(b, ' ')
 	b = append(b, h.Owner...)
 	b = append(b, ' ')
 	b = h.Since.UTC().Truncate(time.Millisecond).AppendFormat(b, time.RFC3339Nano)
-	return string(driver.AppendWords(b, h.Label, h.Note, h.Fingerprint))
+	return driver.AppendWords(b, h.Label, h.Note, h.Fingerprint)
 }
 
-const mark = "latchkit "
-
-// record is a value that was read back. It has no owner: nobody needs it, and it is a secret.
+// record is a decoded value. It omits the owner token, which is a secret.
 type record struct {
-	word                     string // a kind, or "done"
+	kind                     string // a lock mode, or kindDone
 	since                    time.Time
 	label, note, fingerprint string
 	result                   []byte
 }
 
-// parse returns false for what is not ours.
-func parse(value string) (r record, ours bool) {
-	words := strings.SplitN(value, " ", 8)
-	if !strings.HasPrefix(value, mark) || len(words) < 7 {
+// parseValue decodes a stored value and reports whether latchkit wrote it.
+func parseValue(value string) (r record, ours bool) {
+	fields := strings.SplitN(value, " ", 8)
+	if !strings.HasPrefix(value, valuePrefix) || len(fields) < 7 {
 		return r, false
 	}
-	r.word = words[1]
-	r.since, _ = time.Parse(time.RFC3339, words[3])
+
+	r.kind = fields[1]
+	r.since, _ = time.Parse(time.RFC3339, fields[3])
 	for i, text := range []*string{&r.label, &r.note, &r.fingerprint} {
-		*text, _ = url.PathUnescape(words[4+i])
+		*text, _ = url.PathUnescape(fields[4+i])
 	}
-	if len(words) == 8 {
-		r.result = []byte(words[7])
+	if len(fields) == 8 {
+		r.result = []byte(fields[7])
 	}
 	return r, true
 }
 
-// refusal tells those who ask for key what value says, which stands there for left ms more.
-func refusal(key driver.Key, value string, left int64) error {
-	r, ours := parse(value)
-	return &driver.NotAcquiredError{Key: key.Name, RetryAfter: time.Duration(left) * time.Millisecond, Completed: r.word == "done", Result: r.result,
-		Fingerprint: r.fingerprint, Note: r.note, Silent: !ours && value != ""}
+// notAcquired returns the error for a key at which value is stored for another leftMillis.
+func notAcquired(key driver.Key, value string, leftMillis int64) error {
+	r, ours := parseValue(value)
+	return &driver.NotAcquiredError{
+		Key:         key.Name,
+		RetryAfter:  time.Duration(leftMillis) * time.Millisecond,
+		Completed:   r.kind == kindDone,
+		Result:      r.result,
+		Fingerprint: r.fingerprint,
+		Note:        r.note,
+		Silent:      !ours && value != "", // other libraries do not announce their releases
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"maps"
-	"net"
 	"slices"
 	"sync"
 	"time"
@@ -14,162 +13,182 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// watcher hears of releases, over one subscription for all keys. go-redis dials again when its connection breaks, and subscribes
-// to everything again; each subscription that is confirmed wakes, so nothing is missed in between.
+const (
+	// unsubscribeDelay is how long a subscription outlives its last watcher. Waits on a busy key
+	// follow each other closely.
+	unsubscribeDelay = 2 * time.Second
+	// pingInterval is how long the connection may be idle before it is pinged, and how long the
+	// reply may then take.
+	pingInterval = 3 * time.Second
+	// receiveBackoff is the pause after the server was unreachable or returned an error.
+	receiveBackoff = 100 * time.Millisecond
+)
+
+// watcher receives the release notifications of all keys over one pub/sub connection. When that
+// breaks, go-redis reconnects and subscribes again. Every confirmed subscription wakes its
+// watchers, so a release in between is not missed.
 type watcher struct {
 	rdb redis.UniversalClient
 
-	mu     sync.Mutex
-	sub    *redis.PubSub // nil until somebody watches
-	topics map[string]*topic
+	// writeMu serializes SUBSCRIBE and UNSUBSCRIBE, so that the last one sent is the current one.
+	writeMu sync.Mutex
 
-	writing sync.Mutex // one command at a time, so that the last one is about what is wanted now
+	mu       sync.Mutex
+	sub      *redis.PubSub // nil until the first Watch
+	channels map[string]*channel
 }
 
-// topic is one lock's line as a channel.
-type topic struct {
-	wakes  map[*func(string)]struct{}
-	asked  bool // the server was asked to subscribe to it
-	stands bool // the subscription was confirmed
+// channel is the pub/sub channel of one lock.
+type channel struct {
+	wakes     map[*func(string)]struct{}
+	requested bool // SUBSCRIBE was sent
+	confirmed bool // the server has acknowledged it
 }
 
-const (
-	// linger is for how long a subscription outlives its last watcher, for waits on a busy key follow each other.
-	linger = 2 * time.Second
-	// silence is for how long a connection may be silent before it is asked for a sign of life, and then has to give one.
-	silence = 3 * time.Second
-)
-
-// Watch implements driver.Backend.
+// Watch implements [driver.Backend].
 func (s *Store) Watch(key driver.Key, wake func(turn string)) (stop func()) {
-	return s.watch.join(namesOf(key).companion("line"), &wake)
+	return s.watcher.add(keysOf(key).companion(waitQueue), &wake)
 }
 
-func (w *watcher) join(name string, wake *func(string)) (stop func()) {
+// add registers wake for the named channel.
+func (w *watcher) add(name string, wake *func(string)) (stop func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	if w.sub == nil {
-		w.sub, w.topics = w.rdb.Subscribe(context.Background()), make(map[string]*topic)
-		go w.listen(w.sub)
+		w.sub, w.channels = w.rdb.Subscribe(context.Background()), make(map[string]*channel)
+		go w.receive(w.sub)
 	}
-	t := w.topics[name]
-	if t == nil {
-		t = &topic{wakes: make(map[*func(string)]struct{})}
-		w.topics[name] = t
-		go w.settle(name)
+
+	ch := w.channels[name]
+	if ch == nil {
+		ch = &channel{wakes: make(map[*func(string)]struct{})}
+		w.channels[name] = ch
+		go w.syncSubscription(name)
 	}
-	t.wakes[wake] = struct{}{}
-	if t.stands {
+	ch.wakes[wake] = struct{}{}
+	if ch.confirmed {
 		go (*wake)("")
 	}
+
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(t.wakes, wake)
-		if len(t.wakes) == 0 {
-			time.AfterFunc(linger, func() { w.settle(name) })
+		delete(ch.wakes, wake)
+		if len(ch.wakes) == 0 {
+			time.AfterFunc(unsubscribeDelay, func() { w.syncSubscription(name) })
 		}
 	}
 }
 
-// settle subscribes to a channel that is watched, and forgets one that is not.
-func (w *watcher) settle(name string) {
-	w.writing.Lock()
-	defer w.writing.Unlock()
+// syncSubscription subscribes to the channel if it has watchers, and drops it otherwise.
+func (w *watcher) syncSubscription(name string) {
+	w.writeMu.Lock()
+	defer w.writeMu.Unlock()
+
 	w.mu.Lock()
-	sub, t := w.sub, w.topics[name]
-	if t == nil {
+	sub, ch := w.sub, w.channels[name]
+	if ch == nil {
 		w.mu.Unlock()
 		return
 	}
-	wanted, asked := len(t.wakes) > 0, t.asked
-	if t.asked = true; !wanted {
-		delete(w.topics, name)
+	wanted, requested := len(ch.wakes) > 0, ch.requested
+	ch.requested = true
+	if !wanted {
+		delete(w.channels, name)
 	}
 	w.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(context.Background(), driver.TripLimit)
 	defer cancel()
-	if wanted && !asked {
-		if sub.Subscribe(ctx, name) != nil { // go-redis has found the connection dead, and opened another without this channel
+	switch {
+	case wanted && !requested:
+		// If the connection was dead, go-redis has opened a new one without this channel.
+		if sub.Subscribe(ctx, name) != nil {
 			_ = sub.Subscribe(ctx, name)
 		}
-	} else if !wanted && asked {
+	case !wanted && requested:
 		_ = sub.Unsubscribe(ctx, name)
 	}
 }
 
-func (w *watcher) listen(sub *redis.PubSub) {
-	ctx, asked := context.Background(), false
+// receive dispatches messages until sub is closed. It replaces a connection that ignores a ping.
+func (w *watcher) receive(sub *redis.PubSub) {
+	ctx, pinged := context.Background(), false
 	for {
-		msg, err := sub.ReceiveTimeout(ctx, silence)
-		var timeout net.Error
+		msg, err := sub.ReceiveTimeout(ctx, pingInterval)
 		switch {
 		case err == nil:
-			asked = false
-			w.hear(msg)
+			pinged = false
+			w.dispatch(msg)
 		case errors.Is(err, redis.ErrClosed):
 			return
-		case errors.As(err, &timeout) && timeout.Timeout() && !asked:
-			asked = true
+		case isTimeout(err) && !pinged:
+			pinged = true
 			_ = sub.Ping(ctx)
-		case asked:
-			asked = false
-			hangUp(sub)
+		case pinged:
+			pinged = false
+			forceReconnect(sub)
 		default:
-			time.Sleep(100 * time.Millisecond) // the server is away, or refuses
+			time.Sleep(receiveBackoff)
 		}
 	}
 }
 
-// hangUp has sub dial again: a write that is late before it begins breaks the connection.
-func hangUp(sub *redis.PubSub) {
+// forceReconnect makes go-redis replace the connection, through a write whose deadline has passed.
+func forceReconnect(sub *redis.PubSub) {
 	ctx, cancel := context.WithDeadline(context.Background(), time.Now().Add(-time.Second))
 	defer cancel()
 	_ = sub.Ping(ctx)
 }
 
-// hear wakes those who watch a channel that stands, or on which a release is told. They are called with nothing locked: they may stop
-// meanwhile.
-func (w *watcher) hear(msg any) {
+// dispatch wakes the watchers of a channel after a release or a confirmed subscription.
+func (w *watcher) dispatch(msg any) {
 	var name, turn string
 	switch m := msg.(type) {
 	case *redis.Message:
 		name, turn = m.Channel, m.Payload
 	case *redis.Subscription:
-		name = m.Channel // also when it ends, for nobody watches then
+		name = m.Channel // after UNSUBSCRIBE too, but then the channel has no watchers
 	}
+
 	var wakes []*func(string)
 	w.mu.Lock()
-	if t := w.topics[name]; t != nil {
-		t.stands = true
-		wakes = slices.Collect(maps.Keys(t.wakes))
+	if ch := w.channels[name]; ch != nil {
+		ch.confirmed = true
+		wakes = slices.Collect(maps.Keys(ch.wakes))
 	}
 	w.mu.Unlock()
+
+	// The mutex is not held here, because a watcher may call stop.
 	for _, wake := range wakes {
 		(*wake)(turn)
 	}
 }
 
-// close ends the subscription, unless somebody watches still: another engine on the same store, which closes it in its turn.
+// close closes the connection, unless another engine on the same store still watches a key. That
+// engine closes it later.
 func (w *watcher) close() error {
 	w.mu.Lock()
 	sub, watched := w.sub, false
-	for _, t := range w.topics {
-		watched = watched || len(t.wakes) > 0
+	for _, ch := range w.channels {
+		watched = watched || len(ch.wakes) > 0
 	}
 	if !watched {
-		w.sub, w.topics = nil, nil
+		w.sub, w.channels = nil, nil
 	}
 	w.mu.Unlock()
 	if watched || sub == nil {
 		return nil
 	}
+
+	// Close blocks while go-redis dials a hung server. It finishes in the background then.
 	closed := make(chan error, 1)
 	go func() { closed <- sub.Close() }()
 	select {
 	case err := <-closed:
 		return err
-	case <-time.After(sendLimit): // go-redis is dialling a server that hangs, and closes it after that
+	case <-time.After(replyTimeout):
 		return nil
 	}
 }

@@ -12,11 +12,11 @@ import (
 
 // A Cluster's client asks one server, by chance, where the slots are, and waits for seconds if that one hangs. Meanwhile a fallback
 // would take a master that was replaced long ago for an outage. So the client is made to ask again beside it.
-const mostLookups, lookupPause = 6, 100 * time.Millisecond
+const maxLookups, lookupDelay = 6, 100 * time.Millisecond
 
 // load has the client learn the slots. Until then Node names no master, and a fallback takes the trouble of one for that of all.
-func (rt *route) load(r *request) error {
-	return hedge(r.ctx, r.until, func(ctx context.Context) error {
+func (rt *router) load(r *request) error {
+	return hedge(r.ctx, r.deadline, func(ctx context.Context) error {
 		_, err := rt.cluster.MasterForKey(ctx, "any")
 		if err == nil {
 			rt.loaded.Store(true)
@@ -27,7 +27,7 @@ func (rt *route) load(r *request) error {
 
 // reload has the client learn them anew, in the background and five times a second at most. Its own ReloadState does nothing while an
 // earlier one waits; ForEachMaster always asks.
-func (rt *route) reload() {
+func (rt *router) reload() {
 	if rt.reloads.Swap(true) {
 		return
 	}
@@ -40,12 +40,12 @@ func (rt *route) reload() {
 }
 
 // hedge starts lookUp again and again until one has returned, and leaves the others behind.
-func hedge(ctx context.Context, until time.Time, lookUp func(context.Context) error) error {
-	ctx, cancel := context.WithDeadline(ctx, until)
+func hedge(ctx context.Context, deadline time.Time, lookUp func(context.Context) error) error {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	done := make(chan error, mostLookups)
+	done := make(chan error, maxLookups)
 	for started := 0; ; started++ {
-		if started < mostLookups {
+		if started < maxLookups {
 			go func() { done <- lookUp(ctx) }()
 		}
 		select {
@@ -53,7 +53,7 @@ func hedge(ctx context.Context, until time.Time, lookUp func(context.Context) er
 			return err
 		case <-ctx.Done():
 			return fmt.Errorf("no reply yet: %w", ctx.Err())
-		case <-time.After(lookupPause):
+		case <-time.After(lookupDelay):
 		}
 	}
 }

@@ -28,9 +28,9 @@ type node struct {
 	fewTrips int // so many leave room in the pool
 
 	mu       sync.Mutex
-	away     *trip // the latest that is under way: others wait for it
-	gathered *trip // those who do; nil: nobody
-	trips    int   // how many are under way
+	away     *pipeline // the latest that is under way: others wait for it
+	gathered *pipeline // those who do; nil: nobody
+	trips    int       // how many are under way
 	enough   *time.Timer
 
 	limit  context.Context // shared by the trips that begin within some ms
@@ -43,11 +43,11 @@ const (
 	// saves 128 goroutines a fifth of their time.
 	manyRequests = 48
 	// mostRequests go in any case: the last of them still has its reply in time when the server is slow.
-	mostRequests = 400
+	maxBatch = 400
 	// mostResult is how many bytes of an answer that is to be kept travel with others.
-	mostResult = 64 << 10
+	maxBatchedResult = 64 << 10
 	// sendLimit is for how long a reply is waited for, give or take sendSlack.
-	sendLimit, sendSlack = 500 * time.Millisecond, 50 * time.Millisecond
+	replyTimeout, sendSlack = 500 * time.Millisecond, 50 * time.Millisecond
 )
 
 // newNode returns a node that obeys our limits, whatever the client's settings are. A clone shares the client's connections, but has
@@ -74,9 +74,9 @@ func newNode(rdb redis.UniversalClient) *node {
 }
 
 // trip is one pipeline: the requests of one caller or more.
-type trip struct {
+type pipeline struct {
 	requests []*request
-	until    time.Time     // when it is given up; zero: after sendLimit
+	deadline time.Time     // when it is given up; zero: after sendLimit
 	turn     chan struct{} // tells the first caller, who makes the trip, that he may; nil: at once
 	done     chan struct{} // closed when the replies are there; nil when nobody else can wait for them
 	err      error         // why there are none
@@ -85,26 +85,26 @@ type trip struct {
 // send has the server carry out r, and returns when each of its commands has a reply, or an error of its own. The error says why
 // there are none; the commands must not be looked at then.
 func (n *node) send(r *request) (err error) {
-	late := r.last && time.Until(r.until) < sendLimit // it would cut short the trip of others
+	late := r.last && time.Until(r.deadline) < replyTimeout // it would cut short the trip of others
 	if n.alone || r.wait > 0 || r.large || late {
 		err = n.sendAlone(r)
 	} else {
 		err = n.sendTogether(r)
 	}
-	r.lost = r.lost || lost(err)
+	r.replyLost = r.replyLost || isReplyLost(err)
 	return err
 }
 
 func (n *node) sendAlone(r *request) error {
-	limit := time.Until(r.until)
+	limit := time.Until(r.deadline)
 	if r.wait > 0 && !n.alone { // there is time to send it again
-		limit = min(limit, sendLimit+r.wait)
+		limit = min(limit, replyTimeout+r.wait)
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, limit)
 	defer cancel()
-	commands := pack(r)
+	commands := buildCommands(r)
 	if n.alone {
-		return inTime(ctx, func() error { return exchange(ctx, n.client, commands) })
+		return runDetached(ctx, func() error { return exchange(ctx, n.client, commands) })
 	}
 	if r.wait > 0 {
 		select {
@@ -118,7 +118,7 @@ func (n *node) sendAlone(r *request) error {
 }
 
 // inTime runs f, which may not obey ctx, and leaves it behind when that ends.
-func inTime(ctx context.Context, f func() error) error {
+func runDetached(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- f() }()
 	select {
@@ -132,8 +132,8 @@ func inTime(ctx context.Context, f func() error) error {
 func (n *node) sendTogether(r *request) error {
 	n.mu.Lock()
 	t, first := n.join(r)
-	if r.last && r.until.After(t.until) {
-		t.until = r.until
+	if r.last && r.deadline.After(t.deadline) {
+		t.deadline = r.deadline
 	}
 	n.mu.Unlock()
 	if !first {
@@ -151,7 +151,7 @@ func (n *node) sendTogether(r *request) error {
 	if n.hooks {
 		ctx = valued{ctx, values}
 	}
-	t.err = exchange(ctx, n.client, pack(t.requests...))
+	t.err = exchange(ctx, n.client, buildCommands(t.requests...))
 	n.mu.Lock()
 	n.trips--
 	if n.away == t {
@@ -165,20 +165,20 @@ func (n *node) sendTogether(r *request) error {
 }
 
 // join returns the trip on which r goes, and whether its caller is the first and makes it. n is locked, as in what follows.
-func (n *node) join(r *request) (t *trip, first bool) {
+func (n *node) join(r *request) (t *pipeline, first bool) {
 	if n.away == nil {
-		n.away = &trip{requests: []*request{r}}
+		n.away = &pipeline{requests: []*request{r}}
 		n.trips++
 		return n.away, true
 	}
 	if n.gathered == nil {
-		n.gathered = &trip{requests: []*request{r}, turn: make(chan struct{}), done: make(chan struct{})}
+		n.gathered = &pipeline{requests: []*request{r}, turn: make(chan struct{}), done: make(chan struct{})}
 		n.enough.Reset(patience)
 		return n.gathered, true
 	}
 	t = n.gathered
 	t.requests = append(t.requests, r)
-	if len(t.requests) >= mostRequests || len(t.requests) >= manyRequests && n.trips < n.fewTrips {
+	if len(t.requests) >= maxBatch || len(t.requests) >= manyRequests && n.trips < n.fewTrips {
 		n.next()
 	}
 	return t, false
@@ -195,14 +195,14 @@ func (n *node) next() {
 
 // limited returns a context for t that ends in sendLimit, about, unless t has a time of its own. The trips of some ms share one, for a
 // timer each takes 5 % of a lock's time.
-func (n *node) limited(t *trip) context.Context {
-	if !t.until.IsZero() {
-		ctx, cancel := context.WithDeadline(context.Background(), t.until)
+func (n *node) limited(t *pipeline) context.Context {
+	if !t.deadline.IsZero() {
+		ctx, cancel := context.WithDeadline(context.Background(), t.deadline)
 		context.AfterFunc(ctx, cancel)
 		return ctx
 	}
 	if now := time.Now(); n.limit == nil || now.After(n.newest) {
-		ctx, cancel := context.WithTimeout(context.Background(), sendLimit+sendSlack)
+		ctx, cancel := context.WithTimeout(context.Background(), replyTimeout+sendSlack)
 		context.AfterFunc(ctx, cancel) // not before: a caller would be told that somebody has cancelled
 		n.limit, n.newest = ctx, now.Add(sendSlack)
 	}
@@ -218,17 +218,17 @@ type valued struct {
 func (v valued) Value(key any) any { return v.values.Value(key) }
 
 // pack returns the pipeline for requests, and tells each which commands are its own.
-func pack(requests ...*request) []redis.Cmder {
-	slices.SortStableFunc(requests, byBatch)
+func buildCommands(requests ...*request) []redis.Cmder {
+	slices.SortStableFunc(requests, compareBatch)
 	pipeline := make([]redis.Cmder, 0, 2*len(requests)+2)
 	for rest := requests; len(rest) > 0; {
 		first, n, before := rest[0], 1, len(pipeline)
-		for n < len(rest) && first.batch != single && byBatch(first, rest[n]) == 0 && first.action == rest[n].action {
+		for n < len(rest) && first.batch != single && compareBatch(first, rest[n]) == 0 && first.action == rest[n].action {
 			n++
 		}
 		pipeline = first.action.add(pipeline, rest[:n])
 		for i, r := range rest[:n] {
-			r.commands, r.index, r.of = pipeline[before:], i, n
+			r.commands, r.index, r.batchSize = pipeline[before:], i, n
 		}
 		rest = rest[n:]
 	}
@@ -244,7 +244,7 @@ func pack(requests ...*request) []redis.Cmder {
 
 // byBatch sorts those next to each other that can share their commands: with one counter they have one prefix, and on a Cluster one
 // slot. Single requests stay in the order in which they came.
-func byBatch(a, b *request) int {
+func compareBatch(a, b *request) int {
 	if a.batch != b.batch || a.batch == single {
 		return cmp.Compare(a.batch, b.batch)
 	}
