@@ -19,8 +19,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The cases that all adapters share, for a call and for each way in which a stream is locked.
-func TestAsEveryAdapter(t *testing.T) {
+// The suite that all adapters share, for unary calls and for both ways of locking a stream.
+func TestAdapterSuite(t *testing.T) {
 	byField := grpclock.Named("order", byOrder)
 	byMetadata := grpclock.Named("order", grpclock.Metadata("order-id"))
 	t.Run("unary", func(t *testing.T) {
@@ -38,7 +38,7 @@ func TestAsEveryAdapter(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
 			shop := serve(t, s, byField)
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
-				return answer(ended(shop.stream(ctx, streams[op], order(id))))
+				return answer(waitForEnd(shop.stream(ctx, streams[op], order(id))))
 			}
 		}})
 	})
@@ -47,7 +47,7 @@ func TestAsEveryAdapter(t *testing.T) {
 			shop := serve(t, s, byMetadata)
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
 				ctx = metadata.AppendToOutgoingContext(ctx, "order-id", id)
-				return answer(ended(shop.stream(ctx, streams[op], `{}`)))
+				return answer(waitForEnd(shop.stream(ctx, streams[op], `{}`)))
 			}
 		}})
 	})
@@ -58,7 +58,7 @@ var (
 	streams    = map[string]string{"pay": methodFollow, "cancel": methodUnfollow}
 )
 
-// serve opens a shop that is the service s.
+// serve starts a shop that implements s.
 func serve(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
 	handle := func(ctx context.Context) error {
 		method, _ := grpc.Method(ctx)
@@ -91,8 +91,8 @@ func serve(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
 		opts = append(opts, grpclock.WithPerMethod())
 	}
 	var runs atomic.Int32
-	return openWith(t, handlers{
-		says:  func() string { return fmt.Sprintf("run %d", runs.Add(1)) },
+	return startServer(t, handlers{
+		reply: func() string { return fmt.Sprintf("run %d", runs.Add(1)) },
 		unary: func(ctx context.Context, _ *dynamicpb.Message) error { return handle(ctx) },
 		stream: func(ss grpc.ServerStream) error {
 			if err := receive(ss); err != nil {
@@ -114,21 +114,21 @@ func serve(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
 			func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
 				ctx, cancel := within(ss.Context())
 				defer cancel()
-				return h(srv, streamUnder{ss, ctx})
+				return h(srv, streamWithContext{ss, ctx})
 			},
 			grpclock.StreamServerInterceptor(key, opts...)),
 	})
 }
 
-// streamUnder is a stream with a context of its own.
-type streamUnder struct {
+// streamWithContext replaces the context of a stream.
+type streamWithContext struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (s streamUnder) Context() context.Context { return s.ctx }
+func (s streamWithContext) Context() context.Context { return s.ctx }
 
-var rows = map[string]admit.Reason{
+var reasons = map[string]admit.Reason{
 	grpclock.ReasonBusy:        admit.Busy,
 	grpclock.ReasonCompleted:   admit.Completed,
 	grpclock.ReasonMismatch:    admit.Mismatch,
@@ -139,7 +139,7 @@ var rows = map[string]admit.Reason{
 	grpclock.ReasonLeaseLost:   admit.LeaseLost,
 }
 
-// answer is a status as the shared cases want it.
+// answer converts a status for the shared suite.
 func answer(err error) (a adaptertest.Answer) {
 	if err == nil {
 		return a
@@ -147,7 +147,7 @@ func answer(err error) (a adaptertest.Answer) {
 	a.RetryAfter = max(retryInfo(err), 0)
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.ErrorInfo); ok {
-			a.Reason = rows[info.Reason]
+			a.Reason = reasons[info.Reason]
 		}
 	}
 	a.Failed = a.Reason == 0

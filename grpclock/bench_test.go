@@ -13,8 +13,7 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-// BenchmarkUnary shows what the interceptor adds to a handler that does nothing: with a Locker that does nothing, and
-// with locks of this process.
+// BenchmarkUnary measures the overhead of the interceptor, with a no-op locker and with local locks.
 func BenchmarkUnary(b *testing.B) {
 	none := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, nil })
 	local, err := core.New(core.Local())

@@ -19,11 +19,10 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-// A panic releases, and reaches the recovery outside.
-func TestPanicReachesTheRecovery(t *testing.T) {
+func TestChain_PanicReachesRecovery(t *testing.T) {
 	locks := locktest.New(t)
 	opts := []grpclock.Option{grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour)}
-	s := openWith(t, handlers{
+	s := startServer(t, handlers{
 		unary:  func(context.Context, *dynamicpb.Message) error { panic("mine") },
 		stream: func(ss grpc.ServerStream) error { panic(receive(ss)) },
 	}, []grpc.ServerOption{
@@ -36,9 +35,9 @@ func TestPanicReachesTheRecovery(t *testing.T) {
 		if status.Convert(err).Message() != "mine" {
 			t.Errorf("the recovery saw %v", err)
 		}
-		wantStatus(t, ended(s.follow(context.Background(), order("42"))), codes.DataLoss, "")
+		wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.DataLoss, "")
 	}
-	free(t, locks, "order.id:42")
+	wantFree(t, locks, "order.id:42")
 }
 
 func recoverUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (_ any, err error) {
@@ -57,7 +56,7 @@ func recovered(err *error) {
 	}
 }
 
-// twoLocks locks the tenant, and within that the order.
+// twoLocks locks the tenant and then the order.
 func twoLocks(outer, inner []grpclock.Option) []grpc.ServerOption {
 	tenant := grpclock.Metadata("tenant")
 	return []grpc.ServerOption{
@@ -66,44 +65,45 @@ func twoLocks(outer, inner []grpclock.Option) []grpc.ServerOption {
 	}
 }
 
-// A call that waits for the inner of two locks has done nothing yet. So it may come again whatever ends its wait, and is not told that
-// its work was interrupted.
-func TestTheWaitForTheInnerLockEnds(t *testing.T) {
+// A call that waits for the inner lock has done no work, so it must not be reported as interrupted.
+func TestChain_WaitForInnerLockEnds(t *testing.T) {
 	for what, end := range map[string]func(outer, inner *core.Locks) error{
 		"the inner engine is closed": func(_, inner *core.Locks) error { return inner.Close(t.Context()) },
 		"the outer engine is closed": func(outer, _ *core.Locks) error { return outer.Close(t.Context()) },
 		"the outer lock is lost":     func(outer, _ *core.Locks) error { return outer.ForceRelease(t.Context(), "tenant:1") },
 	} {
 		for kind, call := range map[string]func(s *shop) error{
-			"unary":  func(s *shop) error { return s.call(with("tenant", "1"), methodPay, order("42")) },
-			"stream": func(s *shop) error { return ended(s.stream(with("tenant", "1"), methodFollow, order("42"))) },
+			"unary": func(s *shop) error { return s.call(withMetadata("tenant", "1"), methodPay, order("42")) },
+			"stream": func(s *shop) error {
+				return waitForEnd(s.stream(withMetadata("tenant", "1"), methodFollow, order("42")))
+			},
 		} {
 			t.Run(what+"/"+kind, func(t *testing.T) {
 				store := core.Local()
 				outer, inner := locksOn(t, store), locksOn(t, store)
-				held(t, locksOn(t, store), "order.id:42")
-				s := openWith(t, handlers{stream: receive}, twoLocks([]grpclock.Option{grpclock.WithLocker(outer)},
+				holdKey(t, locksOn(t, store), "order.id:42")
+				s := startServer(t, handlers{stream: receive}, twoLocks([]grpclock.Option{grpclock.WithLocker(outer)},
 					[]grpclock.Option{grpclock.WithLocker(inner), grpclock.WithAcquire(core.WithWait(core.Forever))}))
 				answer := background(func() error { return call(s) })
 				eventually(t, "it waits", func() bool { return len(inner.Waiting()) == 1 })
 				if err := end(outer, inner); err != nil {
 					t.Fatal(err)
 				}
-				wantStatus(t, wait(t, answer, "the answer"), codes.Unavailable, grpclock.ReasonUnavailable)
+				wantStatus(t, wait(t, answer, "the response"), codes.Unavailable, grpclock.ReasonUnavailable)
 			})
 		}
 	}
 }
 
-// A submission that finds its order busy has not been worked on, whatever WithSuccess makes of ABORTED: sent again, it is.
-func TestTheRefusalOfAnInnerLockIsNoSuccess(t *testing.T) {
+// A submission whose order is busy has not run, whatever WithSuccess says, so its retry must run.
+func TestChain_InnerRejectionIsNotSuccess(t *testing.T) {
 	locks := locktest.New(t)
 	always := grpclock.WithSuccess(func(context.Context, any, error) bool { return true })
-	s := openWith(t, handlers{stream: receive}, twoLocks([]grpclock.Option{grpclock.WithLocker(locks), grpclock.WithReplay(time.Hour), always},
+	s := startServer(t, handlers{stream: receive}, twoLocks([]grpclock.Option{grpclock.WithLocker(locks), grpclock.WithReplay(time.Hour), always},
 		[]grpclock.Option{grpclock.WithLocker(locks)}))
 	for kind, call := range map[string]func() error{
-		"unary":  func() error { return s.call(with("tenant", "1"), methodPay, order("42")) },
-		"stream": func() error { return ended(s.stream(with("tenant", "2"), methodFollow, order("42"))) },
+		"unary":  func() error { return s.call(withMetadata("tenant", "1"), methodPay, order("42")) },
+		"stream": func() error { return waitForEnd(s.stream(withMetadata("tenant", "2"), methodFollow, order("42"))) },
 	} {
 		t.Run(kind, func(t *testing.T) {
 			holder, err := locks.Acquire(t.Context(), "order.id:42")
@@ -119,27 +119,26 @@ func TestTheRefusalOfAnInnerLockIsNoSuccess(t *testing.T) {
 	}
 }
 
-// Who has locked an order further out locks it once more, as over HTTP.
-func TestTwoLocksOfOneOrder(t *testing.T) {
+func TestChain_SameKeyIsReentrant(t *testing.T) {
 	lock := grpclock.WithLocker(locktest.New(t))
-	s := openWith(t, handlers{stream: receive}, []grpc.ServerOption{
+	s := startServer(t, handlers{stream: receive}, []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(byOrder, lock), grpclock.UnaryServerInterceptor(byOrder, lock)),
 		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(byOrder, lock), grpclock.StreamServerInterceptor(byOrder, lock)),
 	})
 	wantStatus(t, s.call(t.Context(), methodPay, order("42")), codes.OK, "")
-	wantStatus(t, ended(s.stream(t.Context(), methodFollow, order("42"))), codes.OK, "")
+	wantStatus(t, waitForEnd(s.stream(t.Context(), methodFollow, order("42"))), codes.OK, "")
 }
 
-// R31: a server-wide interceptor leaves gRPC's own services alone, and says nothing about it.
-func TestHealthReflectionAndChannelzPass(t *testing.T) {
+// A server-wide interceptor neither locks gRPC's own services nor logs about them.
+func TestBuiltinServices_AreNotLocked(t *testing.T) {
 	for name, key := range map[string]grpclock.KeyFunc{
 		"field":    byOrder,
 		"metadata": grpclock.Metadata("idempotency-key"),
 		"mine":     func(_ context.Context, req any) (string, error) { return "", nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			log := logged(t)
-			s := open(t, handlers{}, key, grpclock.WithLocker(locktest.New(t)))
+			log := captureLog(t)
+			s := startShop(t, handlers{}, key, grpclock.WithLocker(locktest.New(t)))
 			ctx, cancel := context.WithCancel(context.Background())
 			defer cancel()
 			if _, err := healthpb.NewHealthClient(s.conn).Check(ctx, &healthpb.HealthCheckRequest{}); err != nil {
@@ -173,11 +172,11 @@ func TestHealthReflectionAndChannelzPass(t *testing.T) {
 	}
 }
 
-// Nobody has to log in for a health check, so that must not lock an order either.
-func TestHealthCheckWithAKeyLocksNothing(t *testing.T) {
+// Health checks need no authentication, so they must not be able to lock an order.
+func TestBuiltinServices_IgnoreKey(t *testing.T) {
 	locks := locktest.New(t)
-	s := open(t, handlers{}, grpclock.Metadata("order"), grpclock.WithLocker(locks))
-	ctx, cancel := context.WithCancel(with("order", "42"))
+	s := startShop(t, handlers{}, grpclock.Metadata("order"), grpclock.WithLocker(locks))
+	ctx, cancel := context.WithCancel(withMetadata("order", "42"))
 	defer cancel()
 	watch, err := healthpb.NewHealthClient(s.conn).Watch(ctx, &healthpb.HealthCheckRequest{})
 	if err == nil {
@@ -191,9 +190,8 @@ func TestHealthCheckWithAKeyLocksNothing(t *testing.T) {
 	}
 }
 
-// R21: a client that retries by its service config waits for as long as the trailer says, and not by its own backoff,
-// which here is far longer.
-func TestClientRetriesHonourThePushback(t *testing.T) {
+// A client's service config retries after the pushback instead of its own, much longer backoff.
+func TestPushback_DelaysClientRetries(t *testing.T) {
 	const pushback = 60 * time.Millisecond
 	config := `{"methodConfig":[{"name":[{}],"retryPolicy":{"maxAttempts":4,"initialBackoff":"100s",` +
 		`"maxBackoff":"100s","backoffMultiplier":1,"retryableStatusCodes":["ABORTED"]}}]}`
@@ -202,13 +200,13 @@ func TestClientRetriesHonourThePushback(t *testing.T) {
 	var lease *core.Lease
 	locker := core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
 		tries <- time.Now()
-		if len(tries) == 3 { // two refusals
+		if len(tries) == 3 { // after two rejections
 			_ = lease.Release(ctx)
 		}
 		return locks.Acquire(ctx, key, opts...)
 	})
 	opts := []grpclock.Option{grpclock.WithLocker(locker), grpclock.WithRetryAfter(pushback)}
-	s := openWith(t, handlers{stream: receive}, []grpc.ServerOption{
+	s := startServer(t, handlers{stream: receive}, []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(byOrder, opts...)),
 		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(byOrder, opts...)),
 	}, grpc.WithDefaultServiceConfig(config))
@@ -216,7 +214,7 @@ func TestClientRetriesHonourThePushback(t *testing.T) {
 	defer cancel()
 	for name, call := range map[string]func() error{
 		"unary":  func() error { return s.call(ctx, methodPay, order("42")) },
-		"stream": func() error { return ended(s.follow(ctx, order("42"))) },
+		"stream": func() error { return waitForEnd(s.follow(ctx, order("42"))) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			var err error
@@ -230,20 +228,19 @@ func TestClientRetriesHonourThePushback(t *testing.T) {
 			for len(tries) > 0 {
 				next := <-tries
 				if waited := next.Sub(before); waited < pushback {
-					t.Errorf("the client came again after %v", waited)
+					t.Errorf("the client retried after %v", waited)
 				}
 				before = next
 			}
-			free(t, locks, "order.id:42")
+			wantFree(t, locks, "order.id:42")
 		})
 	}
 }
 
-// An order that is locked over HTTP or by hand is the same lock here.
-func TestNamedKeyIsTheOneLockedByHand(t *testing.T) {
+func TestNamed_SharesLockWithCoreAPI(t *testing.T) {
 	locks := locktest.New(t)
 	key := grpclock.Named("order", grpclock.Field("order.number"))
-	s := open(t, handlers{}, key, grpclock.WithLocker(locks))
-	held(t, locks, "order:"+strconv.Itoa(42))
+	s := startShop(t, handlers{}, key, grpclock.WithLocker(locks))
+	holdKey(t, locks, "order:"+strconv.Itoa(42))
 	wantStatus(t, s.call(context.Background(), methodPay, `{"order":{"number":"42"}}`), codes.Aborted, grpclock.ReasonBusy)
 }

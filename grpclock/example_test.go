@@ -20,7 +20,7 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-// payments stands for a service of yours.
+// payments is an example service.
 type payments struct {
 	testpb.UnimplementedTestServiceServer
 }
@@ -65,21 +65,21 @@ func Example() {
 	defer locks.Close(ctx)
 
 	key := grpclock.Named("order", grpclock.Field("payload.body"))
-	atMost := grpclock.WithAcquire(core.WithMaxHold(time.Minute)) // or a stream that falls silent keeps the order for ever
+	maxHold := grpclock.WithAcquire(core.WithMaxHold(time.Minute)) // limits idle streams
 	server := grpc.NewServer(
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(locks))),
-		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(key, grpclock.WithLocker(locks), atMost)),
+		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(key, grpclock.WithLocker(locks), maxHold)),
 	)
 	client, stop := serveExample(server)
 	defer stop()
 
 	order42 := &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}}
-	elsewhere, _ := locks.Acquire(ctx, "order:42") // somebody else works on order 42
+	elsewhere, _ := locks.Acquire(ctx, "order:42") // another request holds order 42
 
 	_, err = client.UnaryCall(ctx, order42)
 	for _, detail := range status.Convert(err).Details() {
 		if retry, ok := detail.(*errdetails.RetryInfo); ok {
-			fmt.Println(status.Code(err), "come again in", retry.RetryDelay.AsDuration())
+			fmt.Println(status.Code(err), "retry in", retry.RetryDelay.AsDuration())
 		}
 	}
 
@@ -87,7 +87,7 @@ func Example() {
 	reply, err := client.UnaryCall(ctx, order42)
 	fmt.Println(reply.GetHostname(), err)
 	// Output:
-	// Aborted come again in 1s
+	// Aborted retry in 1s
 	// done under order:42 <nil>
 }
 
@@ -100,7 +100,7 @@ func ExampleUnaryServerInterceptor() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
 		grpclock.WithCooldown(time.Minute))
 
-	// What gRPC does with each call:
+	// gRPC does this for each call.
 	info := &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"}
 	pay := func(ctx context.Context, _ any) (any, error) {
 		lease, _ := core.FromContext(ctx)
@@ -128,8 +128,8 @@ func ExampleStreamServerInterceptor() {
 		grpclock.WithLocker(locks),
 		grpclock.WithMethods(testpb.TestService_StreamingOutputCall_FullMethodName),
 		grpclock.WithAcquire(
-			core.WithWait(2*time.Second),   // queue for a while instead of ABORTED at once
-			core.WithMaxHold(time.Minute)), // or an upload that gets stuck keeps others out for ever
+			core.WithWait(2*time.Second),   // queue instead of returning ABORTED
+			core.WithMaxHold(time.Minute)), // limits stalled uploads
 		grpclock.WithRetryAfter(5*time.Second))
 	client, stop := serveExample(grpc.NewServer(grpc.StreamInterceptor(intercept)))
 	defer stop()
@@ -144,7 +144,7 @@ func ExampleStreamServerInterceptor() {
 	// Output: done under upload-id:7 <nil>
 }
 
-// printKey is a Locker that shows what is locked.
+// printKey is a Locker that prints each key.
 var printKey = core.LockerFunc(func(_ context.Context, key string, _ ...core.Option) (*core.Lease, error) {
 	fmt.Println("lock", key)
 	return nil, nil
@@ -190,7 +190,7 @@ func ExamplePerMethod() {
 
 	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	intercepted(intercept, "/shop.Orders/Cancel", &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}})
-	intercepted(intercept, "/shop.Orders/List", nil) // passes
+	intercepted(intercept, "/shop.Orders/List", nil) // not locked
 	// Output:
 	// lock order:42
 	// lock order:42
@@ -201,7 +201,7 @@ func ExampleWithMethods() {
 		grpclock.WithMethods("/shop.Orders/Pay", "/shop.Orders/Cancel"))
 
 	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	intercepted(intercept, "/shop.Orders/List", nil) // passes
+	intercepted(intercept, "/shop.Orders/List", nil) // not locked
 	// Output: lock value:42
 }
 
@@ -223,7 +223,7 @@ func ExampleWithSuccess() {
 	}
 	defer locks.Close(context.Background())
 
-	// A declined payment is an answer that stands: repetitions are turned away as completed too.
+	// A declined payment is final, so its repetitions are rejected too.
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
 		grpclock.WithCooldown(time.Minute),
 		grpclock.WithSuccess(func(ctx context.Context, resp any, err error) bool {
@@ -242,7 +242,7 @@ func ExampleWithSuccess() {
 	// AlreadyExists true
 }
 
-// newLocks stands for locks with a store, such as core.New(core.Redis(rdb)).
+// newLocks returns locks on a backend. A real service passes core.Redis(rdb).
 func newLocks(store core.Backend) *core.Locks {
 	locks, err := core.New(store)
 	if err != nil {
@@ -259,7 +259,7 @@ func ExampleWithLocker() {
 	// Output: lock value:42
 }
 
-// Later calls wait for their turn instead of being refused.
+// Calls wait for the lock instead of being rejected.
 func ExampleWithAcquire() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
@@ -273,7 +273,7 @@ func ExampleWithAcquire() {
 	// Output: paid
 }
 
-// A second submission of what has just succeeded is turned away.
+// A repetition of a successful call is rejected.
 func ExampleWithCooldown() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
@@ -298,12 +298,12 @@ func ExampleWithReplay() {
 
 	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("idempotency-key", "8e03"))
 	for _, what := range []string{"2 lamps", "2 lamps", "3 lamps"} {
-		answer, err := intercept(ctx, wrapperspb.String(what), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Create"}, create)
+		resp, err := intercept(ctx, wrapperspb.String(what), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Create"}, create)
 		if err != nil {
 			fmt.Println(err)
 			continue
 		}
-		fmt.Println(answer.(*wrapperspb.StringValue).Value)
+		fmt.Println(resp.(*wrapperspb.StringValue).Value)
 	}
 	// Output:
 	// order 1
@@ -315,7 +315,7 @@ func ExampleWithMaxReplay() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
-		grpclock.WithReplay(24*time.Hour), grpclock.WithMaxReplay(0)) // no answer is kept
+		grpclock.WithReplay(24*time.Hour), grpclock.WithMaxReplay(0)) // no response is stored
 
 	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
@@ -330,7 +330,7 @@ func ExampleWithRetryAfter() {
 	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
 	defer stop()
 
-	elsewhere, _ := locks.Acquire(context.Background(), "payload.body:42") // somebody else works on it
+	elsewhere, _ := locks.Acquire(context.Background(), "payload.body:42") // another request holds it
 	defer elsewhere.Release(context.Background())
 	var trailer metadata.MD
 	_, err := client.UnaryCall(context.Background(), &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}},
@@ -339,7 +339,7 @@ func ExampleWithRetryAfter() {
 	// Output: Aborted [5000]
 }
 
-// Payments are refused while the fallback can lock in this process only.
+// Calls are rejected while a fallback can only lock within this process.
 func ExampleWithAllowDegraded() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(printKey),
 		grpclock.WithAllowDegraded(false))
@@ -356,7 +356,7 @@ func ExampleUnaryClientInterceptor() {
 	defer caller.Close(ctx)
 	defer called.Close(ctx)
 
-	secret := []byte("the same 16 bytes or more on both ends")
+	secret := []byte("at least 16 bytes, the same on both ends")
 	key := grpclock.Named("order", grpclock.Field("payload.body"))
 	client, stop := serveExample(
 		grpc.NewServer(grpc.UnaryInterceptor(
@@ -388,7 +388,7 @@ func ExampleStreamClientInterceptor() {
 	defer caller.Close(ctx)
 	defer called.Close(ctx)
 
-	secret := grpclock.WithOwnerSecret([]byte("the same 16 bytes or more on both ends"))
+	secret := grpclock.WithOwnerSecret([]byte("at least 16 bytes, the same on both ends"))
 	client, stop := serveExample(
 		grpc.NewServer(grpc.StreamInterceptor(
 			grpclock.StreamServerInterceptor(grpclock.Metadata("upload-id"), grpclock.WithLocker(called), secret))),
@@ -413,7 +413,7 @@ func ExampleStreamClientInterceptor() {
 
 // See also UnaryClientInterceptor: both ends are given the secret.
 func ExampleWithOwnerSecret() {
-	secret := grpclock.WithOwnerSecret([]byte("the same 16 bytes or more on both ends"))
+	secret := grpclock.WithOwnerSecret([]byte("at least 16 bytes, the same on both ends"))
 
 	_ = grpc.NewServer(grpc.UnaryInterceptor(grpclock.UnaryServerInterceptor(grpclock.Named("order", grpclock.Field("order.id")), secret)))
 	_ = grpc.WithUnaryInterceptor(grpclock.UnaryClientInterceptor(secret))

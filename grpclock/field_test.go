@@ -16,7 +16,7 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-// TestField reads the same requests in every syntax. Where they differ, it is by what the syntax can tell from not set.
+// The syntaxes differ only in whether a zero value counts as set.
 func TestField(t *testing.T) {
 	for _, c := range []struct {
 		path, json, key string
@@ -57,14 +57,14 @@ func TestField(t *testing.T) {
 					t.Fatalf("got %q, %v; want %q", got, err, want)
 				}
 				if err != nil && !errors.Is(err, core.ErrInvalidKey) {
-					t.Fatalf("%v is no ErrInvalidKey", err)
+					t.Fatalf("%v is not ErrInvalidKey", err)
 				}
 			})
 		}
 	}
 }
 
-func TestFieldOfGeneratedMessages(t *testing.T) {
+func TestField_GeneratedMessages(t *testing.T) {
 	for want, c := range map[string]struct {
 		path string
 		req  any
@@ -83,7 +83,7 @@ func TestFieldOfGeneratedMessages(t *testing.T) {
 	}
 }
 
-// legacy is a message of the API before protoreflect, which gRPC's codec still carries.
+// legacy is a message of the first protobuf API, which grpc-go still supports.
 type legacy struct {
 	ID *string `protobuf:"bytes,1,opt,name=id"`
 }
@@ -92,7 +92,7 @@ func (l *legacy) Reset()         { *l = legacy{} }
 func (l *legacy) String() string { return "" }
 func (*legacy) ProtoMessage()    {}
 
-func TestFieldOfLegacyMessages(t *testing.T) {
+func TestField_LegacyMessages(t *testing.T) {
 	if got, err := grpclock.Field("id")(context.Background(), &legacy{ID: proto.String("42")}); got != "id:42" {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -101,16 +101,16 @@ func TestFieldOfLegacyMessages(t *testing.T) {
 	}
 }
 
-// One interceptor stands before all methods of a server, and not all of them have the field: the log says what to do.
-func TestFieldOfAnotherMethod(t *testing.T) {
+// A server-wide interceptor also sees methods without the field. The error says what to do.
+func TestField_OtherRequestType(t *testing.T) {
 	_, err := grpclock.Field("order.id")(context.Background(), &grpc_testing.Empty{})
 	if err == nil || !strings.Contains(err.Error(), "WithMethods") {
 		t.Errorf("got %v", err)
 	}
 }
 
-// TestFieldThatTheTypeLacks: the programmer's mistake, which must not look like the client's.
-func TestFieldThatTheTypeLacks(t *testing.T) {
+// A wrong path is a programming error and must not look like the client's.
+func TestField_InvalidPath(t *testing.T) {
 	for _, path := range []string{"id", "order.Id", "order.id.x", "order", "orders", "orders.id", "tags", "order.weight", "tags.x"} {
 		_, err := grpclock.Field(path)(context.Background(), payRequest(t, shopProto, `{"order":{"id":"42"},"tags":["a"]}`))
 		if err == nil || errors.Is(err, core.ErrInvalidKey) || !strings.Contains(err.Error(), "shop.PayRequest") {

@@ -13,7 +13,7 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-// generated is a service of generated code whose handlers want to run under the lease from their first line.
+// generated is a service with generated code. Its handlers check that they run under the lease.
 type generated struct {
 	testpb.UnimplementedTestServiceServer
 	t *testing.T
@@ -46,7 +46,7 @@ func (g generated) StreamingInputCall(ss grpc.ClientStreamingServer[testpb.Strea
 func TestGeneratedService(t *testing.T) {
 	locks := locktest.New(t)
 	key := grpclock.Named("order", grpclock.Field("payload.body"))
-	s := openServices(t, []grpc.ServerOption{
+	s := startServices(t, []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(locks))),
 		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(key, grpclock.WithLocker(locks))),
 	}, func(r grpc.ServiceRegistrar) { testpb.RegisterTestServiceServer(r, generated{t: t}) })
@@ -62,7 +62,7 @@ func TestGeneratedService(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			return ended(ss)
+			return waitForEnd(ss)
 		},
 		"client stream": func() error {
 			cs, err := client.StreamingInputCall(ctx)
@@ -81,7 +81,7 @@ func TestGeneratedService(t *testing.T) {
 			if err := call(); err != nil {
 				t.Error(err)
 			}
-			free(t, locks, "order:42")
+			wantFree(t, locks, "order:42")
 			lease, err := locks.Acquire(ctx, "order:42")
 			if err != nil {
 				t.Fatal(err)

@@ -2,164 +2,48 @@ package grpclock
 
 import (
 	"context"
-	"fmt"
-	"reflect"
 
-	"google.golang.org/grpc"
-
-	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/rpc"
 )
 
-// KeyFunc reads the key from a call: from its context, its request (a message of a stream), or both. An error, or
-// an empty key, is answered INVALID_ARGUMENT; the error's text stays on the server. In a stream the first message has to have
-// the key, and a later one the same or none: then it returns "", for an error refuses the message. It is called from many
-// goroutines and must not change req.
+// KeyFunc returns the key of a call from its context, its request message, or both. It is called
+// concurrently and must not modify req. If it returns an error or an empty key, the client receives
+// INVALID_ARGUMENT, without the error's text. A key may have up to 4 KB.
 //
-// The functions of this package give "name:value", and escape colons, backslashes and braces in values: a client reaches
-// no other name, and no slot of a Redis Cluster. A key over 4 KB is an error. A function of your own gives its key as it
-// is; wrap it in [Named] to have what the client sent escaped.
+// In a stream it is called for every message. The first must have the key. For a later message
+// without a key, return "" and no error, because an error rejects the stream.
+//
+// The key functions of this package return "name:value" and escape colons, backslashes and braces
+// in the value, so that a client can reach neither another name nor a chosen Redis Cluster slot. The
+// result of your own function is used as it is. Wrap it in [Named] to have it escaped.
 type KeyFunc func(ctx context.Context, req any) (string, error)
 
-// Named gives the key another name: Named("order", Field("order.id")) is "order:42", and so the same lock as one that
-// another method, or the HTTP API, takes under that name. Of a function of yours the whole key is the value.
-func Named(name string, key KeyFunc) KeyFunc {
-	admit.RequireName("Named", name)
-	return keyFunc(named{name, sourceOf("Named", key)})
-}
-
-// Join is all keys together, unambiguous whatever they contain: see core.JoinKey.
-func Join(keys ...KeyFunc) KeyFunc {
-	admit.RequireKeys("Join", keys)
-	parts := make(joined, len(keys))
-	for i, key := range keys {
-		parts[i] = sourceOf("Join", key)
-	}
-	return keyFunc(parts)
-}
-
-// PerMethod is another key for each method, by its full name as in "/shop.Orders/Pay". Methods that are not in the map
-// pass unlocked.
-func PerMethod(keys map[string]KeyFunc) KeyFunc {
-	if len(keys) == 0 {
-		panic("grpclock: PerMethod without a method")
-	}
-	methods := make(perMethod, len(keys))
-	for method, key := range keys {
-		checkMethod("PerMethod", method)
-		methods[method] = sourceOf("PerMethod", key)
-	}
-	return keyFunc(methods)
-}
-
-// source is what a KeyFunc of this package reads from. Combinators and interceptors look through the function at it,
-// for a KeyFunc alone does not tell its name, nor whether it needs a stream's first message.
-type source interface {
-	// read returns the key, never empty, and what of it stands behind another name.
-	read(ctx context.Context, method string, req any) (key, value string, err error)
-	// inMessage returns the parts of the key that are read from req.
-	inMessage(method string) []source
-}
-
-// errUnlocked: the call needs no lock.
-var errUnlocked = fmt.Errorf("%w: the method is locked by no key", core.ErrInvalidKey)
-
-// reveal stands for a request when keyFunc's function is asked for its source.
-type reveal struct{ source source }
-
-// keyFunc returns s as a KeyFunc. Inlined, it would put copies of the function below into callers, and sourceOf
-// would not know them again.
+// Field reads a field of the request by its dotted path of names in the .proto file:
+// Field("order.id") gives "order.id:42". The field may be a string, bytes, an integer, an enum (its
+// number) or a bool, and may be a member of a oneof.
 //
-//go:noinline
-func keyFunc(s source) KeyFunc {
-	return func(ctx context.Context, req any) (string, error) {
-		if r, ok := req.(*reveal); ok {
-			r.source = s
-			return "", nil
-		}
-		method, _ := grpc.Method(ctx)
-		key, _, err := s.read(ctx, fullName(method), req)
-		return key, err
-	}
-}
+// The client receives INVALID_ARGUMENT if the field or a message on its path is not set, or if the
+// value is empty. For a field without presence, such as a plain proto3 field, zero and false count
+// as not set. The client receives INTERNAL if the request type has no such field, or if the field is
+// repeated, a map or of another type.
+func Field(path string) KeyFunc { return framework.Field(path) }
 
-var keyFuncCode = reflect.ValueOf(keyFunc(nil)).Pointer()
+// Metadata reads the call's metadata, ignoring the case of name: Metadata("Idempotency-Key") gives
+// "idempotency-key:value". The client receives INVALID_ARGUMENT if the value is missing or empty, or
+// is sent several times with different values.
+//
+// A name that ends in "-bin" has binary values. An idempotency key is the same with and without
+// quotation marks.
+func Metadata(name string) KeyFunc { return framework.MetadataKey("Metadata", name) }
 
-// sourceOf returns what key reads from. A user's function is never called to find that out.
-func sourceOf(where string, key KeyFunc) source {
-	admit.RequireFunc("grpclock."+where, key)
-	if reflect.ValueOf(key).Pointer() != keyFuncCode {
-		return custom(key)
-	}
-	var r reveal
-	_, _ = key(context.Background(), &r) // answers through r
-	return r.source
-}
+// Named replaces the name of a key: Named("order", Field("order.id")) gives "order:42", the same
+// lock that another method or an HTTP route takes under that name. For your own function, the whole
+// key becomes the value.
+func Named(name string, key KeyFunc) KeyFunc { return framework.Named(name, key) }
 
-// keyOf is the key of a value that the client chose.
-func keyOf(name, value string) (key, escaped string, err error) {
-	escaped = admit.Escape(value)
-	return name + ":" + escaped, escaped, nil
-}
+// Join combines keys into one that is unambiguous whatever they contain. See core.JoinKey.
+func Join(keys ...KeyFunc) KeyFunc { return rpc.Join(framework, keys) }
 
-// custom is a user's function.
-type custom KeyFunc
-
-func (c custom) read(ctx context.Context, _ string, req any) (key, value string, err error) {
-	key, err = c(ctx, req)
-	if err == nil && key == "" {
-		err = admit.Missing("the key")
-	}
-	return key, admit.Escape(key), err
-}
-
-func (c custom) inMessage(string) []source { return []source{c} }
-
-type named struct {
-	name string
-	source
-}
-
-func (n named) read(ctx context.Context, method string, req any) (key, value string, err error) {
-	if _, value, err = n.source.read(ctx, method, req); err != nil {
-		return "", "", err
-	}
-	return n.name + ":" + value, value, nil
-}
-
-type joined []source
-
-func (j joined) read(ctx context.Context, method string, req any) (key, value string, err error) {
-	parts := make([]string, len(j))
-	for i, s := range j {
-		if parts[i], _, err = s.read(ctx, method, req); err != nil {
-			return "", "", err
-		}
-	}
-	key = core.JoinKey(parts...)
-	return key, admit.WithoutBraces(key), nil
-}
-
-func (j joined) inMessage(method string) (parts []source) {
-	for _, s := range j {
-		parts = append(parts, s.inMessage(method)...)
-	}
-	return parts
-}
-
-type perMethod map[string]source
-
-func (p perMethod) read(ctx context.Context, method string, req any) (key, value string, err error) {
-	s, ok := p[method]
-	if !ok {
-		return "", "", errUnlocked
-	}
-	return s.read(ctx, method, req)
-}
-
-func (p perMethod) inMessage(method string) []source {
-	if s, ok := p[method]; ok {
-		return s.inMessage(method)
-	}
-	return nil
-}
+// PerMethod selects a key function by the full name of the method, such as "/shop.Orders/Pay".
+// Methods that are not in the map run without a lock.
+func PerMethod(keys map[string]KeyFunc) KeyFunc { return rpc.PerMethod(framework, keys) }

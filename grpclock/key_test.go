@@ -22,16 +22,17 @@ func incoming(pairs ...string) context.Context {
 func TestMetadata(t *testing.T) {
 	for _, c := range []struct {
 		ctx  context.Context
-		want string // empty: refused
+		want string // empty if rejected
 	}{
 		{incoming("idempotency-key", "a"), "idempotency-key:a"},
 		{incoming("Idempotency-Key", "{a}"), `idempotency-key:\(a\)`},
-		{incoming("idempotency-key", `"a"`), "idempotency-key:a"}, // the IETF's draft wants it in quotes
+		{incoming("idempotency-key", `"a"`), "idempotency-key:a"}, // quoted, as in the IETF draft
 		{incoming("idempotency-key", `"a`), ""},
 		{incoming("idempotency-key", `""`), ""},
 		{incoming("idempotency-key", "a:b"), `idempotency-key:a\:b`},
 		{incoming("idempotency-key", ""), ""},
-		{incoming("idempotency-key", "a", "idempotency-key", "a"), ""},
+		{incoming("idempotency-key", "a", "idempotency-key", `"a"`), "idempotency-key:a"},
+		{incoming("idempotency-key", "a", "idempotency-key", "b"), ""},
 		{incoming("other", "a"), ""},
 		{context.Background(), ""},
 	} {
@@ -67,8 +68,8 @@ func TestNamed(t *testing.T) {
 	}
 }
 
-// TestJoinIsUnambiguous: ("a:b", "c") and ("a", "b:c") are two keys.
-func TestJoinIsUnambiguous(t *testing.T) {
+// ("a:b", "c") and ("a", "b:c") are different keys.
+func TestJoin_IsUnambiguous(t *testing.T) {
 	key := grpclock.Join(grpclock.Metadata("x"), grpclock.Metadata("y"))
 	one, _ := key(incoming("x", "a:b", "y", "c"), nil)
 	two, _ := key(incoming("x", "a", "y", "b:c"), nil)
@@ -77,8 +78,7 @@ func TestJoinIsUnambiguous(t *testing.T) {
 	}
 }
 
-// TestKeysOfOneOrderInAllSyntaxes: how a service writes its .proto file does not change its keys.
-func TestKeysOfOneOrderInAllSyntaxes(t *testing.T) {
+func TestField_SameKeyInAllSyntaxes(t *testing.T) {
 	key := grpclock.Named("order", grpclock.Field("order.id"))
 	for _, syntax := range syntaxes {
 		if got, err := key(context.Background(), payRequest(t, shopFile(syntax), order("42"))); got != "order:42" {
@@ -87,8 +87,7 @@ func TestKeysOfOneOrderInAllSyntaxes(t *testing.T) {
 	}
 }
 
-// TestMistakesPanic: what no deployment could mean ends the program where it is written.
-func TestMistakesPanic(t *testing.T) {
+func TestInvalidArgumentsPanic(t *testing.T) {
 	key := grpclock.Field("id")
 	for name, mistake := range map[string]func(){
 		"nil key":           func() { grpclock.UnaryServerInterceptor(nil) },
@@ -107,7 +106,7 @@ func TestMistakesPanic(t *testing.T) {
 		"per method w/o /":  func() { grpclock.PerMethod(map[string]grpclock.KeyFunc{"shop.Orders/Pay": key}) },
 		"no methods":        func() { grpclock.WithMethods() },
 		"method name alone": func() { grpclock.WithMethods("Pay") },
-		"method of no one":  func() { grpclock.WithMethods("//Pay") },
+		"no service":        func() { grpclock.WithMethods("//Pay") },
 		"service":           func() { grpclock.WithMethods("/shop.Orders/") },
 		"deep method":       func() { grpclock.WithMethods("/shop/Orders/Pay") },
 		"nil locker":        func() { grpclock.WithLocker(nil) },
@@ -116,7 +115,7 @@ func TestMistakesPanic(t *testing.T) {
 		"endless replay":    func() { grpclock.WithReplay(32 * 24 * time.Hour) },
 		"negative replay":   func() { grpclock.WithMaxReplay(-1) },
 		"endless cooldown":  func() { grpclock.WithCooldown(32 * 24 * time.Hour) },
-		"negative advice":   func() { grpclock.WithRetryAfter(-time.Second) },
+		"negative delay":    func() { grpclock.WithRetryAfter(-time.Second) },
 		"nil success":       func() { grpclock.WithSuccess(nil) },
 		"short secret":      func() { grpclock.WithOwnerSecret(make([]byte, 15)) },
 	} {

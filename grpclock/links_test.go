@@ -6,7 +6,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// An adapter costs its user one import.
+// Importing the adapter links no other framework.
 func TestLinks(t *testing.T) {
 	adaptertest.WantNoLinks(t, adaptertest.Gin, adaptertest.Echo, adaptertest.Chi, adaptertest.OpenTelemetry,
 		adaptertest.Breaker, adaptertest.Miniredis, "testing", "github.com/grpc-ecosystem/go-grpc-middleware",

@@ -1,121 +1,92 @@
 package grpclock
 
 import (
-	"bytes"
 	"context"
-	"fmt"
-	"strings"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/rpc"
 )
 
-// Option sets how the interceptors behave. Options panic over what no deployment could mean.
-type Option func(*door)
+// Option configures an interceptor. Options panic on invalid values.
+type Option func(*config)
 
-// WithLocker locks with l. Without it core.Default() is asked at each call; if there is none either, the call is answered
-// INTERNAL.
-func WithLocker(l core.Locker) Option {
-	admit.RequireFunc("WithLocker", l)
-	return func(d *door) { d.guard.Locker = l }
+type config struct{ settings rpc.Settings }
+
+func newOption(apply rpc.Option) Option { return func(c *config) { apply(&c.settings) } }
+
+func newSettings(opts []Option) rpc.Settings {
+	c := config{rpc.DefaultSettings()}
+	for _, apply := range opts {
+		if apply != nil {
+			apply(&c)
+		}
+	}
+	return c.settings
 }
 
-// WithAcquire adds options to each Acquire, such as core.WithWait to have calls queue instead of being refused. It panics
-// over one that is out of range; what the Locker's backend cannot do shows in the first call: INTERNAL.
-func WithAcquire(opts ...core.Option) Option {
-	admit.RequireOptions("WithAcquire", opts)
-	return func(d *door) { d.guard.Acquire = append(d.guard.Acquire, opts...) }
-}
+// WithLocker sets the locker. The default is [core.Default] at the time of each call. If there is
+// none, the client receives INTERNAL.
+func WithLocker(l core.Locker) Option { return newOption(rpc.WithLocker(l)) }
 
-// WithCooldown turns repetitions of a call that succeeded away for d, up to 31 days: they are answered ALREADY_EXISTS. After a
-// failure the next one runs at once, and so it does when the lock was lost. Success is OK unless [WithSuccess] says otherwise.
-// 0 means none.
+// WithAcquire adds options to each Acquire, such as [core.WithWait] to queue calls instead of
+// rejecting them. An option that the backend does not support fails each call with INTERNAL.
+func WithAcquire(opts ...core.Option) Option { return newOption(rpc.WithAcquire(opts)) }
+
+// WithCooldown rejects repetitions of a successful call with ALREADY_EXISTS for d, which may be up to
+// 31 days. Zero disables it. After a failure or a lost lease the next call runs at once.
 //
-// What is remembered is the method and the key, while the lock is the key's: after Pay no second Pay runs, and Cancel of the
-// same order does. It costs a second key, and so a second round trip.
-func WithCooldown(d time.Duration) Option {
-	admit.RequireDuration("WithCooldown", d)
-	return func(o *door) { o.guard.Cooldown = d }
-}
+// The cooldown applies to the method and the key, while the lock applies to the key alone: after Pay
+// a second Pay is rejected, but Cancel of the same order runs. That takes a second key, and so a
+// second round trip.
+func WithCooldown(d time.Duration) Option { return newOption(rpc.WithCooldown(d)) }
 
-// WithReplay keeps the answer of a call that succeeded for keep, 5 s to 31 days, and gives it to all who make the same call
-// again, with the header "idempotency-replayed". Another request under the same key is INVALID_ARGUMENT. After a failure the next
-// one runs. The key has to name one submission of one user. 0 means none; a cooldown is then of no use.
+// WithReplay stores the response of a successful call for keep, from 5 s to 31 days, and replays it
+// to retries with the header "idempotency-replayed". Zero disables it. The key must identify one
+// submission of one user. Another request with the same key receives INVALID_ARGUMENT. After a
+// failure the next call runs. It replaces [WithCooldown].
 //
-// The handler works on when its client has gone, until the call's deadline. Of several locks this is the outermost: the handler is not
-// told then that one further out is lost. What is kept is the response, or the status that [WithSuccess] takes for a success; no
-// headers and trailers. Streams cannot be given again: for them it is [WithCooldown].
-func WithReplay(keep time.Duration) Option {
-	admit.RequireReplay(keep)
-	return func(o *door) { o.guard.Replay = keep }
-}
+// The handler keeps running after its client disconnects, until the call's deadline. Make this the
+// outermost lock, because the handler then does not notice the loss of an outer one.
+//
+// The response message is stored, or the status if [WithSuccess] accepts an error. Streams cannot be
+// replayed, so for them this option acts as [WithCooldown].
+func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(keep)) }
 
-// WithMaxReplay sets how many bytes of an answer WithReplay keeps: 64 KiB unless set. After a larger one who asks again is
-// answered ALREADY_EXISTS; so is everybody with 0, which keeps no answers at all.
-func WithMaxReplay(n int) Option {
-	admit.RequireBytes("WithMaxReplay", int64(n), 0)
-	return func(o *door) { o.maxReplay = n }
-}
+// WithMaxReplay sets the maximum size of a stored response. The default is 64 KiB. The retry of a
+// call with a larger response receives ALREADY_EXISTS. With 0, no response is stored.
+func WithMaxReplay(n int) Option { return newOption(rpc.WithMaxReplay(n)) }
 
-// WithRetryAfter sets what a refused caller is told to wait, in RetryInfo and pushback: 1 s unless set, and for 0. It is
-// never told more than the holder's lease still runs. What is left of a cooldown, or of a quarantine of RedLock, is always
-// told exactly.
-func WithRetryAfter(d time.Duration) Option {
-	admit.RequireDuration("WithRetryAfter", d)
-	return func(o *door) { o.guard.RetryAfter = d }
-}
+// WithRetryAfter sets the delay in the RetryInfo and the pushback of a rejection. The default, which
+// 0 selects too, is 1 s. The delay never exceeds the rest of the holder's lease. The rest of a
+// cooldown or of a RedLock quarantine is always reported exactly.
+func WithRetryAfter(d time.Duration) Option { return newOption(rpc.WithRetryAfter(d)) }
 
-// WithMethods locks only the given methods, named in full as in "/shop.Orders/Pay" (the generated code has constants
-// for them); all others pass.
+// WithMethods locks only the given methods. They are named in full, such as "/shop.Orders/Pay".
+// Generated code has constants for these names.
 func WithMethods(fullMethods ...string) Option {
-	if len(fullMethods) == 0 {
-		panic("grpclock: WithMethods without a method")
-	}
-	for _, m := range fullMethods {
-		checkMethod("WithMethods", m)
-	}
-	return func(d *door) {
-		if d.methods == nil {
-			d.methods = map[string]bool{}
-		}
-		for _, m := range fullMethods {
-			d.methods[m] = true
-		}
-	}
+	return newOption(framework.WithMethods(fullMethods))
 }
 
-// WithPerMethod makes the method part of the key, so that it locks the resource for that method only: Pay and Cancel of
-// one order run side by side.
-func WithPerMethod() Option { return func(d *door) { d.guard.PerRoute = true } }
+// WithPerMethod makes the method part of the key, so that Pay and Cancel of one order may run
+// concurrently.
+func WithPerMethod() Option { return newOption(rpc.WithPerMethod()) }
 
-// WithAllowDegraded tells whether calls are admitted when the lock is held without its store, by a fallback. They are
-// unless set to false: then they are answered UNAVAILABLE.
-func WithAllowDegraded(allow bool) Option { return func(d *door) { d.guard.RefuseDegraded = !allow } }
+// WithAllowDegraded sets whether a call runs when a fallback grants its lock without Redis. The
+// default is true. With false, the client receives UNAVAILABLE.
+func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegraded(allow)) }
 
-// WithSuccess sets what counts as a success, for [WithCooldown] and [WithReplay]: success is told the handler's answer, with a nil
-// resp for streams. grpc.Method(ctx) names the method.
+// WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default
+// only OK does. success receives what the handler returned, with a nil resp for streams.
+// grpc.Method(ctx) names the method.
 func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Option {
-	admit.RequireFunc("WithSuccess", success)
-	return func(d *door) { d.success = success }
+	return newOption(rpc.WithSuccess(success))
 }
 
-// WithOwnerSecret lets a server take part in the locks of services that call it, when given to its interceptors and to
-// the client interceptors of the callers: see "Calls from service to service". The secret has 16 bytes or more, and is
-// the same on both ends. Whoever has it can act for any holder whose tokens it sees, so it is shared between services
-// that trust each other, and connections between them are encrypted. The same section says what a token alone is good for.
-func WithOwnerSecret(secret []byte) Option {
-	if len(secret) < 16 {
-		panic(fmt.Sprintf("grpclock: WithOwnerSecret: %d bytes; allowed is 16 or more", len(secret)))
-	}
-	secret = bytes.Clone(secret)
-	return func(d *door) { d.owners.secret = secret }
-}
-
-// checkMethod panics when method can be no gRPC method's full name: a lock that never engages must not go unnoticed.
-func checkMethod(where, method string) {
-	service, name, ok := strings.Cut(strings.TrimPrefix(method, "/"), "/")
-	if !strings.HasPrefix(method, "/") || !ok || service == "" || name == "" || strings.Contains(name, "/") {
-		panic(fmt.Sprintf(`grpclock: %s: %q is no full method name such as "/shop.Orders/Pay"`, where, method))
-	}
-}
+// WithOwnerSecret lets a server share the locks of the services that call it. Give the same secret,
+// of at least 16 bytes, to the server's interceptors and to the callers' client interceptors.
+//
+// Anyone with the secret can act for any holder whose tokens they see. Share it only between
+// services that trust each other, and encrypt their connections. See "Calls between services" in the
+// package documentation.
+func WithOwnerSecret(secret []byte) Option { return newOption(framework.WithOwnerSecret(secret)) }

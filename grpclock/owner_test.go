@@ -22,30 +22,30 @@ var (
 	another = []byte("a secret of somebody else's")
 )
 
-// knows is the option that gives a secret, or none.
-func knows(secret []byte) (opts []grpclock.Option) {
+// secretOptions returns the option for secret, or none if it is nil.
+func secretOptions(secret []byte) (opts []grpclock.Option) {
 	if secret != nil {
 		opts = append(opts, grpclock.WithOwnerSecret(secret))
 	}
 	return opts
 }
 
-// carries is how a client with the secret is connected.
-func carries(secret []byte) []grpc.DialOption {
+// clientInterceptors returns the dial options of a client with the secret.
+func clientInterceptors(secret []byte) []grpc.DialOption {
 	return []grpc.DialOption{
-		grpc.WithChainUnaryInterceptor(grpclock.UnaryClientInterceptor(knows(secret)...)),
-		grpc.WithChainStreamInterceptor(grpclock.StreamClientInterceptor(knows(secret)...)),
+		grpc.WithChainUnaryInterceptor(grpclock.UnaryClientInterceptor(secretOptions(secret)...)),
+		grpc.WithChainStreamInterceptor(grpclock.StreamClientInterceptor(secretOptions(secret)...)),
 	}
 }
 
-// openShop opens a shop of its own process, as it were, on the store; its callers and itself know these secrets.
-func openShop(t *testing.T, store core.Backend, h handlers, serverSecret, callerSecret []byte, opts ...grpclock.Option) *shop {
+// startInstance starts a shop with its own engine, as if it ran in another process.
+func startInstance(t *testing.T, store core.Backend, h handlers, serverSecret, callerSecret []byte, opts ...grpclock.Option) *shop {
 	t.Helper()
-	opts = slices.Concat(knows(serverSecret), opts, []grpclock.Option{grpclock.WithLocker(locksOn(t, store))})
-	return openWith(t, h, []grpc.ServerOption{
+	opts = slices.Concat(secretOptions(serverSecret), opts, []grpclock.Option{grpclock.WithLocker(locksOn(t, store))})
+	return startServer(t, h, []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(byOrder, opts...)),
 		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(byOrder, opts...)),
-	}, carries(callerSecret)...)
+	}, clientInterceptors(callerSecret)...)
 }
 
 func locksOn(t *testing.T, store core.Backend) *core.Locks {
@@ -56,14 +56,14 @@ func locksOn(t *testing.T, store core.Backend) *core.Locks {
 	}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithCancel(context.Background())
-		cancel() // a test that has failed waits for no lease
+		cancel() // do not wait for leases that a failed test left behind
 		_ = locks.Close(ctx)
 	})
 	return locks
 }
 
-// sent is the token that goes along with a call of the method, made under the lease.
-func sent(t *testing.T, lease *core.Lease, secret []byte, method string) (token string) {
+// tokenFor returns the owner token of a call of method under lease.
+func tokenFor(t *testing.T, lease *core.Lease, secret []byte, method string) (token string) {
 	t.Helper()
 	intercept := grpclock.UnaryClientInterceptor(grpclock.WithOwnerSecret(secret))
 	err := intercept(lease.Context(), method, nil, nil, nil, func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
@@ -81,7 +81,7 @@ func sent(t *testing.T, lease *core.Lease, secret []byte, method string) (token 
 }
 
 // A service that holds order 42 calls another that locks order 42.
-func TestACalledServiceTakesPart(t *testing.T) {
+func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
 	for name, c := range map[string]struct {
 		caller, called []byte
 		carried        bool
@@ -100,11 +100,11 @@ func TestACalledServiceTakesPart(t *testing.T) {
 				lease, _ := core.FromContext(ctx)
 				info, err := observer.Inspect(ctx, "order.id:42")
 				if err != nil || len(info.Holders) != 2 || lease.Fence() != fence.Load() {
-					t.Errorf("fence %d, the caller's is %d; the store says %+v, %v", lease.Fence(), fence.Load(), info, err)
+					t.Errorf("fence %d, the caller's is %d; the backend has %+v, %v", lease.Fence(), fence.Load(), info, err)
 				}
 				return nil
 			}
-			warehouse := openShop(t, store, handlers{
+			warehouse := startInstance(t, store, handlers{
 				unary: func(ctx context.Context, _ *dynamicpb.Message) error { return look(ctx) },
 				stream: func(ss grpc.ServerStream) error {
 					if err := receive(ss); err != nil {
@@ -113,12 +113,12 @@ func TestACalledServiceTakesPart(t *testing.T) {
 					return look(ss.Context())
 				},
 			}, c.called, c.caller)
-			front := openShop(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+			front := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 				lease, _ := core.FromContext(ctx)
 				fence.Store(lease.Fence())
 				for kind, err := range map[string]error{
 					"unary":  warehouse.call(ctx, methodPay, order("42")),
-					"stream": ended(warehouse.follow(ctx, order("42"))),
+					"stream": waitForEnd(warehouse.follow(ctx, order("42"))),
 				} {
 					if c.carried && err != nil {
 						t.Errorf("%s: %v", kind, err)
@@ -131,48 +131,48 @@ func TestACalledServiceTakesPart(t *testing.T) {
 			if err := front.call(t.Context(), methodPay, order("42")); err != nil {
 				t.Error(err)
 			}
-			free(t, observer, "order.id:42")
+			wantFree(t, observer, "order.id:42")
 		})
 	}
 }
 
-// Along a chain of three, in a method that is locked by hand.
-func TestOwnersTravelOn(t *testing.T) {
+// The last service locks with the core API in a method that is not locked itself.
+func TestOwnerTokens_ChainOfThree(t *testing.T) {
 	store := core.Redis(redistest.Start(t).Client())
 	third := locksOn(t, store)
-	byHand := func(ctx context.Context) error {
+	lockWithCoreAPI := func(ctx context.Context) error {
 		lease, err := third.Acquire(ctx, "order.id:42")
 		if err != nil {
 			return err
 		}
 		return lease.Release(ctx)
 	}
-	last := openShop(t, store, handlers{
-		unary:  func(ctx context.Context, _ *dynamicpb.Message) error { return byHand(ctx) },
-		stream: func(ss grpc.ServerStream) error { return byHand(ss.Context()) },
+	last := startInstance(t, store, handlers{
+		unary:  func(ctx context.Context, _ *dynamicpb.Message) error { return lockWithCoreAPI(ctx) },
+		stream: func(ss grpc.ServerStream) error { return lockWithCoreAPI(ss.Context()) },
 	}, secret, secret, grpclock.WithMethods(methodCancel))
-	middle := openShop(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
-		if err := ended(last.follow(ctx)); err != nil {
+	middle := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+		if err := waitForEnd(last.follow(ctx)); err != nil {
 			t.Errorf("stream: %v", err)
 		}
 		return last.call(ctx, methodPay, order("42"))
 	}}, secret, secret)
-	front := openShop(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+	front := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		return middle.call(ctx, methodPay, order("42"))
 	}}, nil, nil)
 	if err := front.call(t.Context(), methodPay, order("42")); err != nil {
 		t.Error(err)
 	}
-	free(t, third, "order.id:42")
+	wantFree(t, third, "order.id:42")
 }
 
-// A token that is not genuine, or not for this call, changes nothing, and is counted.
-func TestTokensThatMeanNothing(t *testing.T) {
+// A token that is invalid or meant for another call is ignored and counted.
+func TestOwnerTokens_Invalid(t *testing.T) {
 	store := core.Redis(redistest.Start(t).Client())
 	caller := locksOn(t, store)
-	s := openShop(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+	s := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		if tokens := metadata.ValueFromIncomingContext(ctx, "latchkit-owner"); len(tokens) > 0 {
-			t.Errorf("the handler sees %q, and may send it on to anybody", tokens)
+			t.Errorf("the handler sees %q, and might forward it", tokens)
 		}
 		return nil
 	}}, secret, nil)
@@ -184,7 +184,7 @@ func TestTokensThatMeanNothing(t *testing.T) {
 		return lease
 	}
 	lease, other := acquire("order.id:42"), acquire("order.id:43")
-	genuine := sent(t, lease, secret, methodPay)
+	genuine := tokenFor(t, lease, secret, methodPay)
 	unbound, err := lease.Export(secret, time.Minute)
 	if err != nil {
 		t.Fatal(err)
@@ -200,27 +200,27 @@ func TestTokensThatMeanNothing(t *testing.T) {
 		"nothing":            {nil, 0, 0},
 		"an owner":           {[]string{"latchkit-owner", lease.Owner()}, 1, 0},
 		"cut off":            {[]string{"latchkit-owner", genuine[1:]}, 1, 0},
-		"by another":         {[]string{"latchkit-owner", sent(t, lease, another, methodPay)}, 1, 0},
-		"for another method": {[]string{"latchkit-owner", sent(t, lease, secret, methodCancel)}, 1, 0},
+		"by another":         {[]string{"latchkit-owner", tokenFor(t, lease, another, methodPay)}, 1, 0},
+		"for another method": {[]string{"latchkit-owner", tokenFor(t, lease, secret, methodCancel)}, 1, 0},
 		"for no method":      {[]string{"latchkit-owner", unbound}, 1, 0},
-		"of another key":     {[]string{"latchkit-owner", sent(t, other, secret, methodPay)}, 0, 1},
+		"of another key":     {[]string{"latchkit-owner", tokenFor(t, other, secret, methodPay)}, 0, 1},
 		"a flood":            {many, 256, 0},
 	} {
 		before := core.OwnerTokens()
-		wantStatus(t, s.call(with(c.metadata...), methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
+		wantStatus(t, s.call(withMetadata(c.metadata...), methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
 		after := core.OwnerTokens()
 		if got := [...]int64{after.Forged - before.Forged, after.Foreign - before.Foreign}; got != [...]int64{c.forged, c.foreign} {
 			t.Errorf("%s: counted %v", name, got)
 		}
 	}
-	token := with("latchkit-owner", genuine)
+	token := withMetadata("latchkit-owner", genuine)
 	if err := s.call(token, methodPay, order("42")); err != nil {
 		t.Errorf("a genuine one: %v", err)
 	}
 	if err := lease.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	wantStatus(t, s.call(token, methodPay, order("42")), codes.Unavailable, grpclock.ReasonUnavailable) // its hold has ended
+	wantStatus(t, s.call(token, methodPay, order("42")), codes.Unavailable, grpclock.ReasonUnavailable) // the caller has released the lock
 	if err := other.Release(t.Context()); err != nil {
 		t.Error(err)
 	}

@@ -38,8 +38,8 @@ func TestMain(m *testing.M) { leakcheck.Main(m) }
 // syntaxes are the ways to write the shop's .proto file.
 var syntaxes = []string{"proto2", "proto3", "editions"}
 
-// shopFile is the shop's .proto file in a syntax. In proto3, and in editions by a feature, the fields of Order track no
-// presence, but for serial; in proto2 all do.
+// shopFile returns the .proto file of the shop. In proto2 all fields of Order have presence. In the
+// other syntaxes only serial has.
 func shopFile(syntax string) protoreflect.FileDescriptor {
 	field := func(name string, number int32, kind descriptorpb.FieldDescriptorProto_Type, changes ...func(*descriptorpb.FieldDescriptorProto)) *descriptorpb.FieldDescriptorProto {
 		f := &descriptorpb.FieldDescriptorProto{Name: &name, Number: &number, Type: &kind,
@@ -111,7 +111,7 @@ func shopFile(syntax string) protoreflect.FileDescriptor {
 	return d
 }
 
-// payRequest is a request in the syntax, from its JSON.
+// payRequest parses a request from JSON.
 func payRequest(t testing.TB, file protoreflect.FileDescriptor, json string) *dynamicpb.Message {
 	t.Helper()
 	m := dynamicpb.NewMessage(file.Messages().ByName("PayRequest"))
@@ -137,29 +137,29 @@ type shop struct {
 	conn *grpc.ClientConn
 }
 
-// handlers are what the shop's methods do. A nil one does nothing well.
+// handlers implement the methods of the shop. A nil handler succeeds.
 type handlers struct {
 	unary  func(ctx context.Context, req *dynamicpb.Message) error
-	says   func() string // the text of a unary answer
+	reply  func() string // the text of a unary response
 	stream func(ss grpc.ServerStream) error
 }
 
-// open serves with both interceptors, and further out those that are given.
-func open(t testing.TB, h handlers, key grpclock.KeyFunc, opts ...grpclock.Option) *shop {
+// startShop starts a shop with both interceptors.
+func startShop(t testing.TB, h handlers, key grpclock.KeyFunc, opts ...grpclock.Option) *shop {
 	t.Helper()
-	return openWith(t, h, []grpc.ServerOption{
+	return startServer(t, h, []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(key, opts...)),
 		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(key, opts...)),
 	})
 }
 
-func openWith(t testing.TB, h handlers, server []grpc.ServerOption, client ...grpc.DialOption) *shop {
+func startServer(t testing.TB, h handlers, server []grpc.ServerOption, client ...grpc.DialOption) *shop {
 	t.Helper()
-	return openServices(t, server, func(r grpc.ServiceRegistrar) { r.RegisterService(shopService(h), nil) }, client...)
+	return startServices(t, server, func(r grpc.ServiceRegistrar) { r.RegisterService(shopService(h), nil) }, client...)
 }
 
-// openServices serves what register registers, beside gRPC's own services.
-func openServices(t testing.TB, server []grpc.ServerOption, register func(grpc.ServiceRegistrar), client ...grpc.DialOption) *shop {
+// startServices serves what register registers, and gRPC's own services.
+func startServices(t testing.TB, server []grpc.ServerOption, register func(grpc.ServiceRegistrar), client ...grpc.DialOption) *shop {
 	t.Helper()
 	srv := grpc.NewServer(server...)
 	register(srv)
@@ -194,10 +194,10 @@ func shopService(h handlers) *grpc.ServiceDesc {
 			if h.unary == nil {
 				return &emptypb.Empty{}, nil
 			}
-			if err := h.unary(ctx, req.(*dynamicpb.Message)); err != nil || h.says == nil {
+			if err := h.unary(ctx, req.(*dynamicpb.Message)); err != nil || h.reply == nil {
 				return &emptypb.Empty{}, err
 			}
-			return wrapperspb.String(h.says()), nil
+			return wrapperspb.String(h.reply()), nil
 		}
 		return grpc.MethodDesc{MethodName: name, Handler: func(_ any, ctx context.Context, dec func(any) error, between grpc.UnaryServerInterceptor) (any, error) {
 			req := dynamicpb.NewMessage(shopProto.Messages().ByName("PayRequest"))
@@ -231,13 +231,13 @@ func (s *shop) call(ctx context.Context, method, json string, opts ...grpc.CallO
 	return s.conn.Invoke(ctx, method, payRequest(s.t, shopProto, json), &emptypb.Empty{}, opts...)
 }
 
-// ask calls a unary method and returns the text of its answer, and whether that was given before.
+// ask calls a unary method and returns the text of its response, and whether it was replayed.
 func (s *shop) ask(ctx context.Context, method, json string) (text string, replayed bool, err error) {
 	s.t.Helper()
-	var says wrapperspb.StringValue
+	var reply wrapperspb.StringValue
 	var header metadata.MD
-	err = s.conn.Invoke(ctx, method, payRequest(s.t, shopProto, json), &says, grpc.Header(&header))
-	return says.Value, slices.Equal(header["idempotency-replayed"], []string{"true"}), err
+	err = s.conn.Invoke(ctx, method, payRequest(s.t, shopProto, json), &reply, grpc.Header(&header))
+	return reply.Value, slices.Equal(header["idempotency-replayed"], []string{"true"}), err
 }
 
 // follow opens a stream and sends the messages. The client's side stays open.
@@ -253,7 +253,7 @@ func (s *shop) stream(ctx context.Context, method string, messages ...string) gr
 		s.t.Fatal(err)
 	}
 	for _, m := range messages {
-		// io.EOF: the stream has ended already, and RecvMsg says how.
+		// io.EOF means that the stream has ended. RecvMsg returns its status.
 		if err := cs.SendMsg(payRequest(s.t, shopProto, m)); err != nil && !errors.Is(err, io.EOF) {
 			s.t.Fatal(err)
 		}
@@ -261,13 +261,13 @@ func (s *shop) stream(ctx context.Context, method string, messages ...string) gr
 	return cs
 }
 
-// receive is the handler's next message.
+// receive receives and discards the next message.
 func receive(ss grpc.ServerStream) error {
 	return ss.RecvMsg(dynamicpb.NewMessage(shopProto.Messages().ByName("PayRequest")))
 }
 
-// ended waits for the stream's end; nil is a status of OK.
-func ended(cs grpc.ClientStream) error {
+// waitForEnd reads a stream to its end and returns its status, or nil for OK.
+func waitForEnd(cs grpc.ClientStream) error {
 	for {
 		switch err := cs.RecvMsg(&emptypb.Empty{}); {
 		case err == nil:
@@ -295,7 +295,7 @@ func wantStatus(t testing.TB, err error, code codes.Code, reason string) {
 	}
 }
 
-// retryInfo is the delay that a status advises, or -1.
+// retryInfo returns the delay in the RetryInfo of a status, or -1.
 func retryInfo(err error) time.Duration {
 	for _, d := range status.Convert(err).Details() {
 		if info, ok := d.(*errdetails.RetryInfo); ok {
@@ -305,18 +305,18 @@ func retryInfo(err error) time.Duration {
 	return -1
 }
 
-// wait fails when nothing comes from c within 5 s.
+// wait returns the next value of c, and fails after 5 s.
 func wait[T any](t testing.TB, c <-chan T, what string) (v T) {
 	t.Helper()
 	select {
 	case v = <-c:
 	case <-time.After(5 * time.Second):
-		t.Fatalf("%s has not come", what)
+		t.Fatalf("%s did not arrive", what)
 	}
 	return v
 }
 
-// eventually fails unless ok within 5 s.
+// eventually fails unless ok returns true within 5 s.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(5 * time.Second); !ok(); time.Sleep(time.Millisecond) {
@@ -326,8 +326,8 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	}
 }
 
-// with returns a context that sends the metadata.
-func with(pairs ...string) context.Context {
+// withMetadata returns a context that sends the metadata.
+func withMetadata(pairs ...string) context.Context {
 	return metadata.AppendToOutgoingContext(context.Background(), slices.Clone(pairs)...)
 }
 

@@ -19,8 +19,8 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-// held acquires key for the test's time.
-func held(t testing.TB, locks *core.Locks, key string) {
+// holdKey holds key until the test ends.
+func holdKey(t testing.TB, locks *core.Locks, key string) {
 	t.Helper()
 	lease, err := locks.Acquire(context.Background(), key)
 	if err != nil {
@@ -29,10 +29,10 @@ func held(t testing.TB, locks *core.Locks, key string) {
 	t.Cleanup(func() { _ = lease.Release(context.Background()) })
 }
 
-func TestStreamLocksAtTheFirstMessage(t *testing.T) {
+func TestStream_LocksAtFirstMessage(t *testing.T) {
 	locks := locktest.New(t)
 	received, release := make(chan error, 1), make(chan struct{})
-	s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 		if _, ok := core.FromContext(ss.Context()); ok {
 			t.Error("locked before the first message")
 		}
@@ -52,20 +52,21 @@ func TestStreamLocksAtTheFirstMessage(t *testing.T) {
 
 	first := s.follow(context.Background(), order("42"), `{}`)
 	wait(t, received, "both messages")
-	err := ended(s.follow(context.Background(), order("42")))
+	err := waitForEnd(s.follow(context.Background(), order("42")))
 	wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 	if retryInfo(err) != time.Second {
 		t.Errorf("RetryInfo is %v", retryInfo(err))
 	}
 	close(release)
-	if err := ended(first); err != nil {
+	if err := waitForEnd(first); err != nil {
 		t.Fatal(err)
 	}
-	free(t, locks, "order.id:42")
+	wantFree(t, locks, "order.id:42")
 }
 
-// The handler would work on an order that it has not locked. A later message may leave out the key, or a part of it.
-func TestLaterMessageForAnotherOrder(t *testing.T) {
+// The handler must not see a message for an order that is not locked. A later message may omit the
+// key or a part of it.
+func TestStream_LaterMessageWithOtherKey(t *testing.T) {
 	for name, key := range map[string]grpclock.KeyFunc{
 		"order.id:42":                         byOrder,
 		core.JoinKey("card:7", "order.id:42"): grpclock.Join(grpclock.Field("card"), byOrder),
@@ -73,7 +74,7 @@ func TestLaterMessageForAnotherOrder(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			locks := locktest.New(t)
 			var received atomic.Int32
-			s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+			s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 				for receive(ss) == nil {
 					received.Add(1)
 				}
@@ -83,17 +84,16 @@ func TestLaterMessageForAnotherOrder(t *testing.T) {
 			if err := cs.CloseSend(); err != nil {
 				t.Fatal(err)
 			}
-			wantStatus(t, ended(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+			wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 			if n := received.Load(); n != 3 {
 				t.Errorf("the handler got %d messages", n)
 			}
-			free(t, locks, name)
+			wantFree(t, locks, name)
 		})
 	}
 }
 
-// The same where a key function of the service's own refuses the other order.
-func TestLaterMessageThatIsRefused(t *testing.T) {
+func TestStream_LaterMessageWithKeyError(t *testing.T) {
 	own := func(ctx context.Context, req any) (string, error) {
 		key, err := byOrder(ctx, req)
 		if key == "order.id:43" {
@@ -102,7 +102,7 @@ func TestLaterMessageThatIsRefused(t *testing.T) {
 		return key, err
 	}
 	var received atomic.Int32
-	s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 		for receive(ss) == nil {
 			received.Add(1)
 		}
@@ -112,13 +112,13 @@ func TestLaterMessageThatIsRefused(t *testing.T) {
 	if err := cs.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, ended(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+	wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 	if n := received.Load(); n != 2 {
 		t.Errorf("the handler got %d messages", n)
 	}
 }
 
-func TestStreamLocksOnMetadataAtOnce(t *testing.T) {
+func TestStream_LocksByMetadataBeforeHandler(t *testing.T) {
 	tenant := grpclock.Metadata("tenant")
 	for name, key := range map[string]grpclock.KeyFunc{
 		"Metadata":  tenant,
@@ -129,7 +129,7 @@ func TestStreamLocksOnMetadataAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			locks := locktest.New(t)
 			started, release := make(chan struct{}, 9), make(chan struct{})
-			s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+			s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 				if _, ok := core.FromContext(ss.Context()); !ok {
 					t.Error("the handler runs unlocked")
 				}
@@ -137,34 +137,33 @@ func TestStreamLocksOnMetadataAtOnce(t *testing.T) {
 				<-release
 				return receive(ss)
 			}}, key, grpclock.WithLocker(locks))
-			first := s.follow(with("tenant", "7"))
+			first := s.follow(withMetadata("tenant", "7"))
 			wait(t, started, "the start")
-			wantStatus(t, ended(s.follow(with("tenant", "7"))), codes.Aborted, grpclock.ReasonBusy)
-			wantStatus(t, ended(s.follow(context.Background())), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+			wantStatus(t, waitForEnd(s.follow(withMetadata("tenant", "7"))), codes.Aborted, grpclock.ReasonBusy)
+			wantStatus(t, waitForEnd(s.follow(context.Background())), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 			close(release)
 			if err := first.SendMsg(payRequest(t, shopProto, `{}`)); err != nil {
 				t.Fatal(err)
 			}
-			if err := ended(first); err != nil || len(started) != 0 {
+			if err := waitForEnd(first); err != nil || len(started) != 0 {
 				t.Fatal(err, len(started))
 			}
 		})
 	}
 }
 
-// A key function of the user's is never called without a message.
-func TestStreamCallsOwnKeyFuncWithAMessage(t *testing.T) {
+func TestStream_CustomKeyFuncGetsMessage(t *testing.T) {
 	mine := func(_ context.Context, req any) (string, error) {
 		_ = req.(*dynamicpb.Message) // panics without one
 		return "mine", nil
 	}
 	locks := locktest.New(t)
-	held(t, locks, "mine")
-	s := open(t, handlers{stream: receive}, mine, grpclock.WithLocker(locks))
-	wantStatus(t, ended(s.follow(context.Background(), `{}`)), codes.Aborted, grpclock.ReasonBusy)
+	holdKey(t, locks, "mine")
+	s := startShop(t, handlers{stream: receive}, mine, grpclock.WithLocker(locks))
+	wantStatus(t, waitForEnd(s.follow(context.Background(), `{}`)), codes.Aborted, grpclock.ReasonBusy)
 }
 
-func TestRefusalStandsWhateverTheHandlerDoes(t *testing.T) {
+func TestStream_HandlerCannotHideRejection(t *testing.T) {
 	for name, handler := range map[string]func(ss grpc.ServerStream) error{
 		"swallows it": func(ss grpc.ServerStream) error { _ = receive(ss); return nil },
 		"fails in its own way": func(ss grpc.ServerStream) error {
@@ -196,11 +195,11 @@ func TestRefusalStandsWhateverTheHandlerDoes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			locks := locktest.New(t)
-			held(t, locks, "order.id:42")
-			s := open(t, handlers{stream: handler}, byOrder, grpclock.WithLocker(locks))
+			holdKey(t, locks, "order.id:42")
+			s := startShop(t, handlers{stream: handler}, byOrder, grpclock.WithLocker(locks))
 			cs := s.follow(context.Background(), order("42"))
 			if err := cs.RecvMsg(&emptypb.Empty{}); err == nil {
-				t.Fatal("the client got an answer")
+				t.Fatal("the client got a response")
 			} else {
 				wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 			}
@@ -211,59 +210,59 @@ func TestRefusalStandsWhateverTheHandlerDoes(t *testing.T) {
 	}
 }
 
-func TestStreamWithoutKey(t *testing.T) {
+func TestStream_WithoutKey(t *testing.T) {
 	got := make(chan error, 1)
-	s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 		got <- receive(ss)
 		return nil
 	}}, byOrder, grpclock.WithLocker(locktest.New(t)))
-	wantStatus(t, ended(s.follow(context.Background(), `{}`)), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+	wantStatus(t, waitForEnd(s.follow(context.Background(), `{}`)), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 	<-got
 
 	cs := s.follow(context.Background())
 	if err := cs.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, ended(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+	wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 	if err := <-got; errors.Is(err, io.EOF) {
-		t.Fatal("the handler was told of an empty stream, and could have gone on")
+		t.Fatal("the handler got io.EOF and could have continued without a lock")
 	}
 }
 
-// It has nothing to lock by, and the documentation says so.
-func TestHandlerThatNeverReceivesRunsUnlocked(t *testing.T) {
+// Without a message there is no key, so the handler runs without a lock, as documented.
+func TestStream_HandlerThatNeverReceives(t *testing.T) {
 	locks := locktest.New(t)
-	held(t, locks, "order.id:42")
-	s := open(t, handlers{stream: func(ss grpc.ServerStream) error { return ss.SendMsg(&emptypb.Empty{}) }},
+	holdKey(t, locks, "order.id:42")
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error { return ss.SendMsg(&emptypb.Empty{}) }},
 		byOrder, grpclock.WithLocker(locks))
-	if err := ended(s.follow(context.Background(), order("42"))); err != nil {
+	if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestStreamCooldown(t *testing.T) {
+func TestStream_Cooldown(t *testing.T) {
 	locks := locktest.New(t)
 	var answer error
-	s := open(t, handlers{stream: func(ss grpc.ServerStream) error { return errors.Join(receive(ss), answer) }},
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error { return errors.Join(receive(ss), answer) }},
 		byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
 	answer = errors.New("no")
 	for range 2 {
-		wantStatus(t, ended(s.follow(context.Background(), order("42"))), codes.Unknown, "")
+		wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.Unknown, "")
 	}
 	answer = nil
-	if err := ended(s.follow(context.Background(), order("42"))); err != nil {
+	if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, ended(s.follow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
+	wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
 	if err := s.call(context.Background(), methodPay, order("42")); err != nil {
 		t.Errorf("another method: %v", err)
 	}
 }
 
-// R29: the lease ends under the handler, and so does every context that it took from the stream.
-func TestStreamLeaseLost(t *testing.T) {
+// Every context that the handler took from the stream ends with the lease.
+func TestStream_LeaseLost(t *testing.T) {
 	locks := locktest.New(t)
-	s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 		early := ss.Context()
 		if err := receive(ss); err != nil {
 			return err
@@ -277,15 +276,14 @@ func TestStreamLeaseLost(t *testing.T) {
 		}
 		return early.Err()
 	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-	wantStatus(t, ended(s.follow(context.Background(), order("42"))), codes.Aborted, grpclock.ReasonLeaseLost)
-	free(t, locks, "order.id:42")
+	wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.Aborted, grpclock.ReasonLeaseLost)
+	wantFree(t, locks, "order.id:42")
 }
 
-// A client that falls silent after its first message holds the order no longer than the server lets it, and what it sends
-// after that is not worked on.
-func TestSilentStream(t *testing.T) {
+// WithMaxHold frees the key of an idle stream, and later messages do not reach the handler.
+func TestStream_IdleClient(t *testing.T) {
 	received := make(chan error, 10)
-	s := open(t, handlers{
+	s := startShop(t, handlers{
 		unary: func(context.Context, *dynamicpb.Message) error { return nil },
 		stream: func(ss grpc.ServerStream) error {
 			for {
@@ -305,14 +303,14 @@ func TestSilentStream(t *testing.T) {
 	if err := silent.SendMsg(payRequest(t, shopProto, order("42"))); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, ended(silent), codes.Aborted, grpclock.ReasonLeaseLost)
+	wantStatus(t, waitForEnd(silent), codes.Aborted, grpclock.ReasonLeaseLost)
 	if len(received) > 0 {
 		t.Error("the handler got the second message")
 	}
 }
 
-// Old servers also serve a stream that is asked for without the first slash of its method. It is the same method.
-func TestStreamWithoutItsSlash(t *testing.T) {
+// Old versions of grpc-go also serve a method name without its leading slash.
+func TestStream_MethodWithoutLeadingSlash(t *testing.T) {
 	methods := grpclock.PerMethod(map[string]grpclock.KeyFunc{methodFollow: byOrder})
 	for name, c := range map[string]struct {
 		key    grpclock.KeyFunc
@@ -325,7 +323,7 @@ func TestStreamWithoutItsSlash(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			started, release := make(chan struct{}, 9), make(chan struct{})
-			s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+			s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 				if err := receive(ss); err != nil {
 					return err
 				}
@@ -336,21 +334,21 @@ func TestStreamWithoutItsSlash(t *testing.T) {
 			first := s.follow(context.Background(), order("42"))
 			wait(t, started, "the first")
 			second := make(chan error, 1)
-			go func() { second <- ended(s.stream(context.Background(), methodFollow[1:], order("42"))) }()
+			go func() { second <- waitForEnd(s.stream(context.Background(), methodFollow[1:], order("42"))) }()
 			select {
 			case <-started:
 				t.Error("two at once")
 			case <-second:
 			}
 			close(release)
-			if err := ended(first); err != nil {
+			if err := waitForEnd(first); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 }
 
-// waiting is a Locker that counts who waits in it.
+// waiting is a Locker that counts the calls of Acquire in progress.
 type waiting struct {
 	core.Locker
 	now atomic.Int32
@@ -362,37 +360,37 @@ func (w *waiting) Acquire(ctx context.Context, key string, opts ...core.Option) 
 	return w.Locker.Acquire(ctx, key, opts...)
 }
 
-// A handler may return while its receiving goroutine still waits for the lock. Nothing is left behind.
-func TestHandlerReturnsWhileItsReceiverWaits(t *testing.T) {
-	for name, deaf := range map[string]bool{"obedient": false, "granted too late": true} {
+// A handler may return while its receiving goroutine still waits for the lock. Nothing must leak.
+func TestStream_HandlerReturnsWhileReceiverWaits(t *testing.T) {
+	for name, ignoresContext := range map[string]bool{"wait is cancelled": false, "granted too late": true} {
 		t.Run(name, func(t *testing.T) {
 			engine := locktest.New(t)
 			locks, granted := &waiting{Locker: engine}, make(chan struct{})
 			locks.Locker = core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
-				if deaf { // a lock that is granted just as the handler returns
+				if ignoresContext { // a lock that is granted just as the handler returns
 					<-granted
 					ctx = context.WithoutCancel(ctx)
 				}
 				return engine.Acquire(ctx, key, opts...)
 			})
-			if !deaf {
-				held(t, engine, "order.id:42")
+			if !ignoresContext {
+				holdKey(t, engine, "order.id:42")
 			}
 			got := make(chan error, 1)
-			s := open(t, handlers{stream: func(ss grpc.ServerStream) error {
+			s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 				go func() { got <- receive(ss) }()
 				eventually(t, "the receiver waits", func() bool { return locks.now.Load() == 1 })
 				return nil
 			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(core.Forever)))
-			if err := ended(s.follow(context.Background(), order("42"))); err != nil {
+			if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
 				t.Fatal(err)
 			}
 			close(granted)
 			if err := wait(t, got, "the receiver's end"); err == nil {
 				t.Fatal("the receiver went on without a lock")
 			}
-			if deaf {
-				free(t, engine, "order.id:42")
+			if ignoresContext {
+				wantFree(t, engine, "order.id:42")
 			}
 		})
 	}

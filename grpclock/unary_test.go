@@ -25,8 +25,8 @@ import (
 
 var byOrder = grpclock.Field("order.id")
 
-// busyHandler runs until release is closed, and tells of each start.
-func busyHandler() (h handlers, started chan struct{}, release chan struct{}) {
+// blockingHandler reports each start and then blocks until release is closed.
+func blockingHandler() (h handlers, started chan struct{}, release chan struct{}) {
 	started, release = make(chan struct{}, 100), make(chan struct{})
 	h.unary = func(context.Context, *dynamicpb.Message) error {
 		started <- struct{}{}
@@ -43,8 +43,8 @@ func background(call func() error) <-chan error {
 	return done
 }
 
-// free fails unless key is free within 5 s.
-func free(t testing.TB, locks *core.Locks, key string) {
+// wantFree fails unless key is free within 5 s.
+func wantFree(t testing.TB, locks *core.Locks, key string) {
 	t.Helper()
 	eventually(t, key+" is free", func() bool {
 		info, err := locks.Inspect(context.Background(), key)
@@ -52,19 +52,19 @@ func free(t testing.TB, locks *core.Locks, key string) {
 	})
 }
 
-// R6, R7: never one shared lock.
-func TestCallsWithoutKeyAreRefused(t *testing.T) {
+// Calls without a key must not share one lock.
+func TestUnary_InvalidKey(t *testing.T) {
 	ran := false
-	s := open(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { ran = true; return nil }},
+	s := startShop(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { ran = true; return nil }},
 		grpclock.Join(byOrder, grpclock.Metadata("tenant")), grpclock.WithLocker(locktest.New(t)))
 	for text, call := range map[string]func() error{
-		`field "order.id" is missing or empty`:  func() error { return s.call(with("tenant", "1"), methodPay, `{}`) },
+		`field "order.id" is missing or empty`:  func() error { return s.call(withMetadata("tenant", "1"), methodPay, `{}`) },
 		`metadata "tenant" is missing or empty`: func() error { return s.call(context.Background(), methodPay, order("1")) },
 		"the key is longer than 4096 bytes": func() error {
-			return s.call(with("tenant", strings.Repeat("7", 5000)), methodPay, order("1"))
+			return s.call(withMetadata("tenant", strings.Repeat("7", 5000)), methodPay, order("1"))
 		},
-		`metadata "tenant" is given more than once`: func() error {
-			return s.call(with("tenant", "1", "tenant", "1"), methodPay, order("1"))
+		`metadata "tenant" is given more than once with different values`: func() error {
+			return s.call(withMetadata("tenant", "1", "tenant", "2"), methodPay, order("1"))
 		},
 	} {
 		err := call()
@@ -78,8 +78,8 @@ func TestCallsWithoutKeyAreRefused(t *testing.T) {
 	}
 }
 
-// logged returns what is logged with slog from now on.
-func logged(t *testing.T) *lockedBuffer {
+// captureLog collects what slog logs until the test ends.
+func captureLog(t *testing.T) *lockedBuffer {
 	var log lockedBuffer
 	before := slog.Default()
 	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
@@ -104,8 +104,7 @@ func (l *lockedBuffer) String() string {
 	return l.b.String()
 }
 
-// The table of statuses, and R8, R15, R20.
-func TestStatusOfEachRejection(t *testing.T) {
+func TestUnary_RejectionStatuses(t *testing.T) {
 	failing := func(err error) core.LockerFunc {
 		return func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }
 	}
@@ -135,16 +134,16 @@ func TestStatusOfEachRejection(t *testing.T) {
 		"conflict":       {locker: failing(core.ErrConflict), code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
 		"invalid option": {locker: failing(core.ErrInvalidOption), code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
 		"denied":         {locker: failing(core.ErrDenied), code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
-		"field lacking": {key: grpclock.Field("order.number.x"), locker: failing(nil),
+		"undeclared field": {key: grpclock.Field("order.number.x"), locker: failing(nil),
 			code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
-		"key of mine fails": {key: func(context.Context, any) (string, error) { return "", errors.New("secret-host") }, locker: failing(nil),
+		"custom key fails": {key: func(context.Context, any) (string, error) { return "", errors.New("secret-host") }, locker: failing(nil),
 			code: codes.InvalidArgument, reason: grpclock.ReasonInvalidKey, delay: -1},
-		"key of mine is empty": {key: func(context.Context, any) (string, error) { return "", nil }, locker: failing(nil),
+		"custom key is empty": {key: func(context.Context, any) (string, error) { return "", nil }, locker: failing(nil),
 			code: codes.InvalidArgument, reason: grpclock.ReasonInvalidKey, delay: -1},
 		"no locker": {code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			log := logged(t)
+			log := captureLog(t)
 			opts := []grpclock.Option{grpclock.WithRetryAfter(700 * time.Millisecond)}
 			if c.locker != nil {
 				opts = append(opts, grpclock.WithLocker(c.locker))
@@ -153,7 +152,7 @@ func TestStatusOfEachRejection(t *testing.T) {
 				c.key = byOrder
 			}
 			ran := false
-			s := open(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { ran = true; return nil }}, c.key, opts...)
+			s := startShop(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { ran = true; return nil }}, c.key, opts...)
 			var header, trailer metadata.MD
 			err := s.call(context.Background(), methodPay, order("42"), grpc.Header(&header), grpc.Trailer(&trailer))
 			wantStatus(t, err, c.code, c.reason)
@@ -169,24 +168,24 @@ func TestStatusOfEachRejection(t *testing.T) {
 			if ran {
 				t.Error("the handler ran")
 			}
-			if strings.Contains(log.String(), "level=ERROR") != c.logged { // an outage is told of now and then, as a warning
+			if strings.Contains(log.String(), "level=ERROR") != c.logged { // an outage is logged as a warning
 				t.Errorf("log is %q", log.String())
 			}
 		})
 	}
 }
 
-// Those further out on the server find the reason; what they say about it shows the client nothing more.
-func TestRefusalIsAnErrorOfCore(t *testing.T) {
+// Outer interceptors can match the cause, and wrapping the error reveals nothing to the client.
+func TestUnary_RejectionWrapsCoreError(t *testing.T) {
 	var seen error
-	further := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+	outer := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
 		_, seen = h(ctx, req)
 		return nil, fmt.Errorf("outer: %w", seen)
 	}
 	locker := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
 		return nil, &core.NotAcquiredError{Key: "secret-key"}
 	})
-	s := openWith(t, handlers{}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(further,
+	s := startServer(t, handlers{}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(outer,
 		grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locker)))})
 	err := s.call(context.Background(), methodPay, order("42"))
 	wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
@@ -195,14 +194,14 @@ func TestRefusalIsAnErrorOfCore(t *testing.T) {
 	}
 	var held *core.NotAcquiredError
 	if !errors.Is(seen, core.ErrNotAcquired) || !errors.As(seen, &held) || held.Key != "secret-key" {
-		t.Errorf("%v is no NotAcquiredError", seen)
+		t.Errorf("%v is not a NotAcquiredError", seen)
 	}
 }
 
-// R9: what the handler makes of its request does not change what is released.
-func TestHandlerChangesItsRequest(t *testing.T) {
+// The lock is released even if the handler clears the key in its request.
+func TestUnary_HandlerModifiesRequest(t *testing.T) {
 	locks := locktest.New(t)
-	s := open(t, handlers{unary: func(_ context.Context, req *dynamicpb.Message) error {
+	s := startShop(t, handlers{unary: func(_ context.Context, req *dynamicpb.Message) error {
 		req.Range(func(fd protoreflect.FieldDescriptor, _ protoreflect.Value) bool { req.Clear(fd); return true })
 		return nil
 	}}, byOrder, grpclock.WithLocker(locks))
@@ -211,12 +210,12 @@ func TestHandlerChangesItsRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	free(t, locks, "order.id:42")
+	wantFree(t, locks, "order.id:42")
 }
 
-func TestSuccessIsWhatTheUserSays(t *testing.T) {
+func TestWithSuccess_AcceptsError(t *testing.T) {
 	declined := status.Error(codes.FailedPrecondition, "declined")
-	s := open(t, handlers{unary: func(_ context.Context, req *dynamicpb.Message) error { return declined }},
+	s := startShop(t, handlers{unary: func(_ context.Context, req *dynamicpb.Message) error { return declined }},
 		byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithCooldown(time.Hour),
 		grpclock.WithSuccess(func(ctx context.Context, resp any, err error) bool {
 			method, _ := grpc.Method(ctx)
@@ -227,23 +226,22 @@ func TestSuccessIsWhatTheUserSays(t *testing.T) {
 	wantStatus(t, s.call(context.Background(), methodPay, order("42")), codes.AlreadyExists, grpclock.ReasonCompleted)
 }
 
-// R22: nothing that a client sends makes it the holder.
-func TestForgedOwnerIsIgnored(t *testing.T) {
-	h, started, release := busyHandler()
+// Without a secret, no metadata makes a client the holder.
+func TestUnary_IgnoresOwnerWithoutSecret(t *testing.T) {
+	h, started, release := blockingHandler()
 	locks := locktest.New(t)
-	s := open(t, h, byOrder, grpclock.WithLocker(locks))
+	s := startShop(t, h, byOrder, grpclock.WithLocker(locks))
 	done := background(func() error { return s.call(context.Background(), methodPay, order("42")) })
 	wait(t, started, "the start")
-	ctx := with("latchkit-owner", strings.Repeat("0", 32), "latchkit-fence", "9", "x-latchkit-owner", "1")
+	ctx := withMetadata("latchkit-owner", strings.Repeat("0", 32), "latchkit-fence", "9", "x-latchkit-owner", "1")
 	wantStatus(t, s.call(ctx, methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
 	close(release)
-	if err := wait(t, done, "the answer"); err != nil {
+	if err := wait(t, done, "the response"); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// R24: a deadline of the server's own.
-func TestDeadlineWhileWaiting(t *testing.T) {
+func TestUnary_DeadlineWhileWaiting(t *testing.T) {
 	locks := locktest.New(t)
 	lease, err := locks.Acquire(context.Background(), "order.id:42")
 	if err != nil {
@@ -257,7 +255,7 @@ func TestDeadlineWhileWaiting(t *testing.T) {
 		resp, seen = h(ctx, req)
 		return resp, seen
 	}
-	s := openWith(t, handlers{}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(within,
+	s := startServer(t, handlers{}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(within,
 		grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(core.Forever))))})
 	wantStatus(t, s.call(context.Background(), methodPay, order("42")), codes.DeadlineExceeded, grpclock.ReasonWaitEnded)
 	if !errors.Is(seen, core.ErrNotAcquired) || !errors.Is(seen, context.DeadlineExceeded) {
@@ -265,31 +263,30 @@ func TestDeadlineWhileWaiting(t *testing.T) {
 	}
 }
 
-// R26
-func TestKeysOfOneNameAreOneLock(t *testing.T) {
+func TestNamed_SharesLockAcrossMethods(t *testing.T) {
 	locks := locktest.New(t)
-	h, started, release := busyHandler()
+	h, started, release := blockingHandler()
 	byMethod := grpclock.PerMethod(map[string]grpclock.KeyFunc{
 		methodPay:    grpclock.Named("order", byOrder),
 		methodCancel: grpclock.Named("order", grpclock.Field("card")),
 	})
-	s := open(t, h, byMethod, grpclock.WithLocker(locks))
+	s := startShop(t, h, byMethod, grpclock.WithLocker(locks))
 	done := background(func() error { return s.call(context.Background(), methodPay, order("42")) })
 	wait(t, started, "the start")
 	wantStatus(t, s.call(context.Background(), methodCancel, `{"card":"42"}`), codes.Aborted, grpclock.ReasonBusy)
 	close(release)
-	if err := wait(t, done, "the answer"); err != nil {
+	if err := wait(t, done, "the response"); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func TestMethodsThatAreNotNamedPass(t *testing.T) {
+func TestWithMethods_OthersAreNotLocked(t *testing.T) {
 	none := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
 		return nil, core.ErrClosed
 	})
 	for name, s := range map[string]*shop{
-		"WithMethods": open(t, handlers{}, byOrder, grpclock.WithLocker(none), grpclock.WithMethods(methodPay)),
-		"PerMethod": open(t, handlers{}, grpclock.Named("o", grpclock.PerMethod(map[string]grpclock.KeyFunc{methodPay: byOrder})),
+		"WithMethods": startShop(t, handlers{}, byOrder, grpclock.WithLocker(none), grpclock.WithMethods(methodPay)),
+		"PerMethod": startShop(t, handlers{}, grpclock.Named("o", grpclock.PerMethod(map[string]grpclock.KeyFunc{methodPay: byOrder})),
 			grpclock.WithLocker(none)),
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -297,15 +294,14 @@ func TestMethodsThatAreNotNamedPass(t *testing.T) {
 			if err := s.call(context.Background(), methodCancel, `{}`); err != nil {
 				t.Fatal(err)
 			}
-			if err := ended(s.follow(context.Background())); err != nil {
+			if err := waitForEnd(s.follow(context.Background())); err != nil {
 				t.Fatal(err)
 			}
 		})
 	}
 }
 
-// R29: a lease that ends under the handler.
-func TestLeaseLostInTheHandler(t *testing.T) {
+func TestUnary_LeaseLost(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer func(ctx context.Context) error
 		code   codes.Code
@@ -320,7 +316,7 @@ func TestLeaseLostInTheHandler(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			locks := locktest.New(t)
-			s := open(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+			s := startShop(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 				_ = locks.ForceRelease(t.Context(), "order.id:42")
 				<-ctx.Done()
 				if !errors.Is(context.Cause(ctx), core.ErrLost) {
@@ -328,20 +324,20 @@ func TestLeaseLostInTheHandler(t *testing.T) {
 				}
 				return c.answer(ctx)
 			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-			for range 2 { // nothing cools down
+			for range 2 { // there is no cooldown
 				err := s.call(context.Background(), methodPay, order("42"))
 				if c.code != codes.OK || err != nil {
 					wantStatus(t, err, c.code, c.reason)
 				}
-				free(t, locks, "order.id:42")
+				wantFree(t, locks, "order.id:42")
 			}
 		})
 	}
 }
 
-// The handler finds its lease; the call's own values stay.
-func TestHandlerRunsUnderTheLease(t *testing.T) {
-	s := open(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+// The handler's context has the lease and keeps the values of the call.
+func TestUnary_ContextHasLease(t *testing.T) {
+	s := startShop(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		lease, ok := core.FromContext(ctx)
 		if !ok || lease.Key() != "order.id:42" || lease.Fence() == 0 {
 			t.Errorf("lease is %v", lease)
@@ -356,11 +352,11 @@ func TestHandlerRunsUnderTheLease(t *testing.T) {
 	}
 }
 
-// A status that counts as a success is given again like an answer.
-func TestReplayOfAStatus(t *testing.T) {
+// An error that counts as a success is replayed like a response.
+func TestWithReplay_Status(t *testing.T) {
 	runs := 0
 	declined := status.Error(codes.FailedPrecondition, "declined")
-	s := open(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { runs++; return declined }}, byOrder,
+	s := startShop(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { runs++; return declined }}, byOrder,
 		grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour),
 		grpclock.WithSuccess(func(_ context.Context, _ any, err error) bool {
 			return err == nil || status.Code(err) == codes.FailedPrecondition
@@ -372,8 +368,8 @@ func TestReplayOfAStatus(t *testing.T) {
 	}
 }
 
-// The header of the first answer finds nobody any more. That is no failure, or the client's next try would pay again.
-func TestReplayAfterTheClientHungUp(t *testing.T) {
+// Setting metadata after the client has left must not fail, or the retry would pay again.
+func TestWithReplay_ClientDisconnects(t *testing.T) {
 	ctx, hangUp := context.WithCancel(context.Background())
 	runs, heard := 0, make(chan error, 1)
 	var call context.Context // ends when the server knows that the client has gone
@@ -381,11 +377,11 @@ func TestReplayAfterTheClientHungUp(t *testing.T) {
 		call = ctx
 		return h(ctx, req)
 	}
-	s := openWith(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+	s := startServer(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		if runs++; runs > 1 {
 			return nil
 		}
-		err := grpc.SetSendCompressor(ctx, "identity") // wants grpc's own transport
+		err := grpc.SetSendCompressor(ctx, "identity") // needs grpc-go's own transport
 		hangUp()
 		<-call.Done()
 		location := metadata.Pairs("location", "/orders/42")
@@ -399,28 +395,26 @@ func TestReplayAfterTheClientHungUp(t *testing.T) {
 		grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour)))})
 	wantStatus(t, s.call(ctx, methodPay, order("42")), codes.Canceled, "")
 	if err := wait(t, heard, "the handler's end"); err != nil {
-		t.Errorf("the handler heard of it: %v", err)
+		t.Errorf("setting metadata failed: %v", err)
 	}
-	eventually(t, "the answer", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
+	eventually(t, "the response", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
 	if runs != 1 {
 		t.Errorf("paid %d times", runs)
 	}
 }
 
-// Another message under the key of a call is another request.
-func TestReplayOfAnotherMessage(t *testing.T) {
-	s := open(t, handlers{}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour))
+func TestWithReplay_OtherMessage(t *testing.T) {
+	s := startShop(t, handlers{}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour))
 	if err := s.call(context.Background(), methodPay, `{"order":{"id":"42"},"card":"1"}`); err != nil {
 		t.Fatal(err)
 	}
 	wantStatus(t, s.call(context.Background(), methodPay, `{"order":{"id":"42"},"card":"2"}`), codes.InvalidArgument, grpclock.ReasonMismatch)
 }
 
-// A stream cannot be given again: who repeats it is told that it is completed.
-func TestReplayOfAStream(t *testing.T) {
-	s := open(t, handlers{stream: receive}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour))
-	if err := ended(s.follow(context.Background(), order("42"))); err != nil {
+func TestWithReplay_StreamIsCompleted(t *testing.T) {
+	s := startShop(t, handlers{stream: receive}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour))
+	if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, ended(s.follow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
+	wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
 }

@@ -18,9 +18,9 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-// In a chain of go-grpc-middleware the recovery outside sees a panic, the key is free after it, and a selector has some
-// methods locked only.
-func TestChainOfInterceptors(t *testing.T) {
+// With go-grpc-middleware, recovery sees a panic, the key is free afterwards, and a selector
+// restricts the lock to some methods.
+func TestGRPCMiddleware_RecoveryAndSelector(t *testing.T) {
 	locks := locktest.New(t)
 	key := func(context.Context, any) (string, error) { return "order:42", nil }
 	onlyUnary := selector.MatchFunc(func(_ context.Context, c interceptors.CallMeta) bool { return c.Method == "UnaryCall" })

@@ -1,0 +1,64 @@
+package grpclock
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	"github.com/latchkit/latchkit/internal/admit/rpc"
+)
+
+// UnaryServerInterceptor holds the lock for each call's key while its handler runs. It panics if key
+// is nil.
+func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterceptor {
+	server := framework.NewServer("UnaryServerInterceptor", key, newSettings(opts))
+
+	return func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {
+		method := rpc.FullMethod(info.FullMethod)
+		ctx = importOwners(ctx, server, method)
+		if !server.Locks(method) {
+			return handler(ctx, req)
+		}
+
+		call := &unaryCall{ctx: ctx, handler: handler, req: req}
+		stored, rejection := server.ServeUnary(ctx, method, req, call)
+		switch {
+		case stored != nil:
+			return replay(ctx, stored)
+		case rejection != nil:
+			// SetTrailer fails only if there is no client to receive the trailer.
+			return nil, reject(rejection, func(md metadata.MD) { _ = grpc.SetTrailer(ctx, md) })
+		default:
+			return call.resp, call.err
+		}
+	}
+}
+
+// unaryCall implements [rpc.UnaryCall].
+type unaryCall struct {
+	ctx     context.Context
+	handler grpc.UnaryHandler
+	req     any
+
+	resp any
+	err  error
+}
+
+func (c *unaryCall) Handle(ctx context.Context, detached bool) (any, error) {
+	if detached {
+		ctx = detachedContext{ctx, c.ctx}
+	}
+	c.resp, c.err = c.handler(ctx, c.req)
+	return c.resp, c.err
+}
+
+// replay returns a stored response as the result of the call.
+func replay(ctx context.Context, stored *rpc.Response) (any, error) {
+	_ = grpc.SetHeader(ctx, metadata.Pairs(rpc.ReplayedHeader, "true"))
+	if stored.Status != nil {
+		return nil, status.ErrorProto(stored.Status)
+	}
+	return stored.Message, nil
+}

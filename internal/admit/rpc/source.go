@@ -1,0 +1,116 @@
+package rpc
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/admit"
+)
+
+// source is the structure behind a [KeyFunc]. Combinators and interceptors need it, because a
+// function alone reveals neither where its name ends nor whether it reads a stream's messages.
+type source interface {
+	// read returns the key, which is never empty, and the escaped value that Named would keep.
+	read(ctx context.Context, method string, req any) (key, value string, err error)
+
+	// messageParts returns the parts of the key that are read from the request message.
+	messageParts(method string) []source
+}
+
+// errNotLocked is returned by a source for a method that needs no lock.
+var errNotLocked = fmt.Errorf("%w: PerMethod has no key for this method", core.ErrInvalidKey)
+
+// namedValue returns the key for a value that the client chose.
+func namedValue(name, value string) (key, escaped string, err error) {
+	escaped = admit.Escape(value)
+	return name + ":" + escaped, escaped, nil
+}
+
+// customSource is a user's own function.
+type customSource KeyFunc
+
+func (c customSource) read(ctx context.Context, _ string, req any) (key, value string, err error) {
+	key, err = c(ctx, req)
+	if err == nil && key == "" {
+		err = admit.Missing("the key")
+	}
+	return key, admit.Escape(key), err
+}
+
+func (c customSource) messageParts(string) []source { return []source{c} }
+
+type metadataSource struct {
+	name   string // in lower case
+	label  string // for errors
+	values func(ctx context.Context, name string) ([]string, error)
+}
+
+func (m *metadataSource) read(ctx context.Context, _ string, _ any) (key, value string, err error) {
+	values, err := m.values(ctx, m.name)
+	if err != nil {
+		return "", "", err
+	}
+
+	if m.name == "idempotency-key" {
+		value, err = admit.IdempotencyKey(m.label, values...)
+	} else {
+		value, err = admit.Only(m.label, values...)
+	}
+	if err != nil {
+		return "", "", err
+	}
+	return namedValue(m.name, value)
+}
+
+func (*metadataSource) messageParts(string) []source { return nil }
+
+type namedSource struct {
+	name string
+	source
+}
+
+func (n namedSource) read(ctx context.Context, method string, req any) (key, value string, err error) {
+	if _, value, err = n.source.read(ctx, method, req); err != nil {
+		return "", "", err
+	}
+	return n.name + ":" + value, value, nil
+}
+
+type joinedSource []source
+
+func (j joinedSource) read(ctx context.Context, method string, req any) (key, value string, err error) {
+	parts := make([]string, len(j))
+	for i, s := range j {
+		if parts[i], _, err = s.read(ctx, method, req); err != nil {
+			return "", "", err
+		}
+	}
+
+	key = core.JoinKey(parts...)
+	return key, admit.WithoutBraces(key), nil
+}
+
+func (j joinedSource) messageParts(method string) (parts []source) {
+	for _, s := range j {
+		parts = append(parts, s.messageParts(method)...)
+	}
+	return parts
+}
+
+type perMethodSource map[string]source
+
+func (p perMethodSource) read(ctx context.Context, method string, req any) (key, value string, err error) {
+	s, ok := p[method]
+	if !ok {
+		return "", "", errNotLocked
+	}
+	return s.read(ctx, method, req)
+}
+
+func (p perMethodSource) messageParts(method string) []source {
+	if s, ok := p[method]; ok {
+		return s.messageParts(method)
+	}
+	return nil
+}
