@@ -1,34 +1,41 @@
-// Package echo5lock locks handlers of echo v5 by a key of the request: two requests for one order never run at once, on
-// any machine that shares the lock.
+// Package echo5lock locks echo v5 handlers by a key from the request. Two requests for the same
+// order never run concurrently, on any instance that shares the backend.
 //
 //	e.POST("/orders/:order/pay", pay, echo5lock.ByParam("order"))
 //
-// The key is the resource: "order:42" on every route that has the parameter, so a payment keeps a cancellation out.
-// "id" is a poor name for it, since /users/:id has it too: say Named("order", Param("id")). WithPerRoute locks one
-// operation instead.
+// The key names the resource. It is "order:42" on every route with that parameter, so a payment
+// excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
+// Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
-// # Where it stands
+// # Placement
 //
-// At a route, a group or the instance (Use); after recovery and authentication, so that a stranger cannot keep others
-// out, and inside timeouts, so that a wait ends with them. A request that no route matches passes through. In Pre there
-// are no parameters and no route yet, so only keys from elsewhere work there: stand after those that rewrite the path.
+// Use the middleware on a route, a group or the instance. Put it after recovery and authentication,
+// so that unauthorized callers cannot take the lock, and after timeouts, so that they end the wait.
+// A request that matches no route passes through. docs/middleware-order.md has the details.
 //
-// # What the handler sees
+// In Pre there is no route yet, so only keys that need no path parameter work. Put the lock after
+// any middleware that rewrites the path.
 //
-// c.Request() carries the context of the lease, which Lease finds: it ends when the lock is lost, with cause
-// core.ErrLost. After the handler the outer request is put back. The lock is freed when the handler returns or panics,
-// not when the client hangs up. A client that sends its body slowly does not keep the lock: see package httplock.
+// # In the handler
 //
-// # What the client sees
+// c.Request() carries the context of the lease, which [Lease] returns. If the lock is lost, that
+// context ends with the cause [core.ErrLost]. The outer request is restored afterwards.
 //
-// A request that is turned away returns an error, and has Retry-After set. Through errors.As an error handler of the service's
-// own finds an *echo.HTTPError in it, with the usual code and message, and gives them its format; the *httplock.Refusal is there
-// too. Echo's default one answers with the problem (application/problem+json) of the types that package httplock lists.
+// The lock is released when the handler returns or panics, not when the client disconnects. A client
+// cannot keep it by sending its body slowly; see package [httplock].
 //
-// A handler that returns the cancellation of a lost lease, and has not answered, is answered 503 in the same way.
+// # Rejections
 //
-// # Beside echo v4
+// A rejected request returns an error, and Retry-After is set. With errors.As, a custom error handler
+// finds an *echo.HTTPError with the usual code and message, and the [*httplock.Refusal]. echo's own
+// handlers respond with application/problem+json and one of the types that package [httplock] lists.
 //
-// Package echolock has the same words, and the keys are the same: services on both echos keep each other out. This package is a
-// module of its own, made for one release of the library: upgrade both together.
+// A handler that writes nothing gets 503 if its lease was lost, and 422 if it returns
+// sqllock.ErrMismatch.
+//
+// # Relation to echo v4
+//
+// Package echolock has the same API and makes the same keys, so services on both versions exclude
+// each other. This package is a separate module that matches one release of the library; upgrade
+// both together.
 package echo5lock

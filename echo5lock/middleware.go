@@ -13,23 +13,25 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// By returns a middleware that runs the handler under the lock of the request's key. Requests with other keys run side
-// by side; one whose key is held is answered 409, or waits when WithAcquire gives core.WithWait.
+// By returns a middleware that runs the handler under the lock for the request's key. Requests with
+// different keys run concurrently. A request whose key is held gets 409, or waits if [WithAcquire]
+// has [core.WithWait].
 //
-// It panics when key is nil or an option means nothing.
+// It panics if key is nil.
 func By(key KeyFunc, opts ...Option) echo.MiddlewareFunc {
 	return newMiddleware(key, opts).wrap
 }
 
-// ByParam is By(Param(name), opts...). It locks a resource, so it panics with WithReplay, whose key names a submission.
+// ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
+// whose key must name a submission.
 func ByParam(name string, opts ...Option) echo.MiddlewareFunc {
 	m := newMiddleware(Param(name), opts)
 	m.RequireSubmission("echo5lock", name)
 	return m.wrap
 }
 
-// Lease returns the lease under which the handler runs: the innermost, where several middlewares lock. There is none
-// outside of them.
+// Lease returns the lease that the handler runs under, and reports whether there is one. Under
+// several locks it returns the innermost.
 func Lease(c *echo.Context) (*core.Lease, bool) {
 	return core.FromContext(c.Request().Context())
 }
@@ -102,7 +104,7 @@ func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err e
 	c.SetRequest(r)
 	c.SetResponse(o.Writer())
 	defer func() {
-		web.Settle(request, c.Request())
+		web.CopyBack(request, c.Request())
 		c.SetRequest(request)
 		c.SetResponse(response)
 	}()

@@ -9,9 +9,9 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 )
 
-// httpError is the refusal as echo's own kind of error. Error handlers of the service's own expect a text for a message,
-// and choose the format. Echo's default one writes any message as JSON, so it gets the problem itself, and its media
-// type, which it does not overwrite.
+// httpError converts the refusal to echo's error type. Custom error handlers expect a string as the
+// message and choose the format. The default handler writes any message as JSON and keeps an
+// existing Content-Type, so it gets the problem itself.
 func httpError(c echo.Context, refusal *httplock.Refusal) *echo.HTTPError {
 	err := &echo.HTTPError{Code: refusal.Status, Message: refusal.Title, Internal: refusal}
 	refusal.Advise(c.Response().Header())
@@ -29,10 +29,10 @@ func usesDefaultHandler(e *echo.Echo) bool {
 	return sameCode(e.HTTPErrorHandler, defaultHandler())
 }
 
-// defaultHandler is what a new instance has. It is bound to that instance, but its code is everybody's.
+// defaultHandler returns the error handler of a new instance. All instances share its code.
 var defaultHandler = sync.OnceValue(func() echo.HTTPErrorHandler { return echo.New().HTTPErrorHandler })
 
-// sameCode tells whether two functions have the same code. Functions cannot be compared otherwise.
+// sameCode reports whether two functions have the same code, which is the only way to compare them.
 func sameCode(a, b any) bool {
 	return reflect.ValueOf(a).Pointer() == reflect.ValueOf(b).Pointer()
 }

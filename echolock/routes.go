@@ -7,10 +7,11 @@ import (
 	"github.com/labstack/echo/v4"
 )
 
-// routes knows whether a request has found a route. Echo does not say so: for "not found" and "method not allowed" it
-// runs the middlewares too, and a group answers at and below its prefix by routes of its own.
+// routes finds out whether a request has matched a route. echo does not say: it also runs the
+// middlewares for "not found" and "method not allowed", and a group has fallback routes of its own
+// at and below its prefix.
 type routes struct {
-	// known has each route that was looked up and is real. What is not may become so, and is looked up each time.
+	// known caches the real routes. Others may still be added, so they are looked up each time.
 	known sync.Map
 }
 
@@ -19,38 +20,41 @@ type route struct {
 	method, path string
 }
 
-// match tells whether the request has found a route, or, before the routing (in Pre), whether it will.
+// match reports whether the request has matched a route or, in Pre, whether it will.
 func (rs *routes) match(c echo.Context) bool {
 	if c.Path() == "" {
 		return willMatch(c)
 	}
+
 	r := route{routerOf(c), c.Request().Method, c.Path()}
 	if _, known := rs.known.Load(r); known {
 		return true
 	}
-	found := r.found(c)
+
+	found := r.exists(c)
 	if found {
 		rs.known.Store(r, true)
 	}
 	return found
 }
 
-// found looks the route up. One that is in no list was added past echo, by its Router: it is real.
-func (r route) found(c echo.Context) bool {
-	substitute := r.method == http.MethodOptions || sameCode(c.Handler(), echo.MethodNotAllowedHandler)
+// exists reports whether r is a real route. One that is not listed was added directly to the
+// Router, and is real.
+func (r route) exists(c echo.Context) bool {
+	isFallback := r.method == http.MethodOptions || sameCode(c.Handler(), echo.MethodNotAllowedHandler)
 	for _, candidate := range r.router.Routes() {
 		switch {
 		case candidate.Path != r.path:
-		case candidate.Method == echo.RouteNotFound: // first, for a client may send that as its method
-			substitute = true
+		case candidate.Method == echo.RouteNotFound: // checked first, because a client may send it as its method
+			isFallback = true
 		case candidate.Method == r.method:
 			return true
 		}
 	}
-	return !substitute
+	return !isFallback
 }
 
-// willMatch asks the router on behalf of another context.
+// willMatch routes the request in a scratch context.
 func willMatch(c echo.Context) bool {
 	scratch := c.Echo().AcquireContext()
 	defer c.Echo().ReleaseContext(scratch)

@@ -1,28 +1,34 @@
-// Package ginlock locks gin handlers by a key of the request: two requests for one order never run at once, on any
-// machine that shares the lock.
+// Package ginlock locks gin handlers by a key from the request. Two requests for the same order
+// never run concurrently, on any instance that shares the backend.
 //
 //	r.POST("/orders/:order/pay", ginlock.ByParam("order"), pay)
 //
-// The key is the resource: "order:42" on every route that has the parameter, so a payment keeps a cancellation out.
-// "id" is a poor name for it, since /users/:id has it too: say Named("order", Param("id")). WithPerRoute locks one
-// operation instead.
+// The key names the resource. It is "order:42" on every route with that parameter, so a payment
+// excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
+// Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
-// # Where it stands
+// # Placement
 //
-// At the engine, a group or a route; after recovery and authentication, so that a stranger cannot keep others out, and
-// inside timeouts, so that a wait ends with them. A request that no route matches passes through.
+// Use the middleware on the engine, a group or a route. Put it after recovery and authentication,
+// so that unauthorized callers cannot take the lock, and after timeouts, so that they end the wait.
+// A request that matches no route passes through. docs/middleware-order.md has the details.
 //
-// # What the handler sees
+// # In the handler
 //
-// c.Request carries the context of the lease, which Lease finds: it ends when the lock is lost, with cause core.ErrLost.
-// After the handler the outer request is put back. The lock is freed when the handler returns or panics, not when the
-// client hangs up. A client that sends its body slowly does not keep the lock: see package httplock.
+// c.Request carries the context of the lease, which [Lease] returns. If the lock is lost, that
+// context ends with the cause [core.ErrLost]. Pass c.Request.Context() on, not c: gin's c ends with
+// it only if the engine has ContextWithFallback. The outer request is restored afterwards.
 //
-// # What the client sees
+// The lock is released when the handler returns or panics, not when the client disconnects. A client
+// cannot keep it by sending its body slowly; see package [httplock].
 //
-// A request that is turned away is aborted, and answered with a problem (application/problem+json) of the types that
-// package httplock lists. An error of the server's (5xx) goes to c.Error as well, as a *httplock.Refusal, for logs: an error
-// middleware that writes answers looks at c.Writer.Written() first. WithErrorHandler takes all of it over.
+// # Rejections
 //
-// A handler that gives the cancellation of a lost lease to c.Error and writes nothing is answered 503 in the same way.
+// A rejected request is aborted and gets an application/problem+json response with one of the types
+// that package [httplock] lists. A 5xx is also added to c.Errors as a [*httplock.Refusal], for
+// logging, so an error middleware should check c.Writer.Written() before it responds.
+// [WithErrorHandler] replaces all of this.
+//
+// A handler that writes nothing gets 503 if its lease was lost, and 422 if it passes
+// sqllock.ErrMismatch to c.Error.
 package ginlock

@@ -12,23 +12,25 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// By returns a middleware that runs the handlers after it under the lock of the request's key. Requests with other keys
-// run side by side; one whose key is held is answered 409, or waits when WithAcquire gives core.WithWait.
+// By returns a middleware that runs the handler under the lock for the request's key. Requests with
+// different keys run concurrently. A request whose key is held gets 409, or waits if [WithAcquire]
+// has [core.WithWait].
 //
-// It panics when key is nil or an option means nothing.
+// It panics if key is nil.
 func By(key KeyFunc, opts ...Option) gin.HandlerFunc {
 	return newMiddleware(key, opts).handle
 }
 
-// ByParam is By(Param(name), opts...). It locks a resource, so it panics with WithReplay, whose key names a submission.
+// ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
+// whose key must name a submission.
 func ByParam(name string, opts ...Option) gin.HandlerFunc {
 	m := newMiddleware(Param(name), opts)
 	m.RequireSubmission("ginlock", name)
 	return m.handle
 }
 
-// Lease returns the lease under which the handler runs: the innermost, where several middlewares lock. There is none
-// outside of them.
+// Lease returns the lease that the handler runs under, and reports whether there is one. Under
+// several locks it returns the innermost.
 func Lease(c *gin.Context) (*core.Lease, bool) {
 	return core.FromContext(c.Request.Context())
 }
@@ -76,7 +78,7 @@ func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err e
 	x.writer = writer{within, o, o.Writer()}
 	c.Request, c.Writer = r, &x.writer
 	defer func() {
-		web.Settle(outer, c.Request)
+		web.CopyBack(outer, c.Request)
 		c.Request = outer
 		c.Writer = within
 	}()

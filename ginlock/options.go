@@ -9,98 +9,103 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Option sets how the middleware behaves. Options panic over what no deployment could mean.
+// Option configures the middleware. Options panic on invalid values.
 type Option func(*middleware)
 
-// WithLocker sets what to lock with. Without it core.Default() is asked at each request; if there is none either, the
-// request is answered 500.
+// WithLocker sets the Locker. Without it, [core.Default] is looked up for each request; if that is
+// nil too, the response is 500.
 func WithLocker(l core.Locker) Option {
 	admit.RequireFunc("WithLocker", l)
 	return func(m *middleware) { m.Locker = l }
 }
 
-// WithAcquire adds options to each Acquire, such as core.WithWait. It panics over one that is out of range; what the Locker's
-// backend cannot do shows in the first request: 500.
+// WithAcquire adds options to each Acquire, such as [core.WithWait]. It panics if one is out of
+// range. An option that the Locker's backend does not support makes each request fail with 500.
 func WithAcquire(opts ...core.Option) Option {
 	admit.RequireOptions("WithAcquire", opts)
 	return func(m *middleware) { m.Acquire = append(m.Acquire, opts...) }
 }
 
-// WithCooldown turns repetitions away as completed for d, up to 31 days, after a success; after anything else they run at once.
-// Success is a final status of 2xx unless errors were added and nothing was written, or what WithSuccess says; a
-// connection that was hijacked is none, nor is a request whose lock was lost. 0 means none.
+// WithCooldown rejects duplicates as completed for d, at most 31 days, after a success. After a
+// failure the next request runs at once. 0 disables it. A success is a 2xx response, or what
+// [WithSuccess] accepts. A request whose lock was lost starts no cooldown.
 //
-// What is remembered is the operation, "METHOD pattern key", while the lock is the resource's: after a payment no second one
-// runs, and a cancellation of the same order does. Where the pattern stands for a whole subtree, the path belongs to the
-// operation. It costs a second key, and so a second round trip.
+// The cooldown belongs to the operation, "METHOD pattern key", and the lock to the resource: after
+// a payment, an order can be cancelled but not paid again. If the pattern matches a whole subtree,
+// the path is part of the operation. The cooldown costs a second key, and so a second round trip.
 func WithCooldown(d time.Duration) Option {
 	admit.RequireDuration("WithCooldown", d)
 	return func(m *middleware) { m.Cooldown = d }
 }
 
-// WithReplay keeps the answer of a success for keep, 5 s to 31 days, and gives it to all who send the same request again, with
-// the header Idempotency-Replayed. Another request under the same key is answered 422. After a failure the next one runs. The
-// key has to name one submission of one user, such as Join(user, Header("Idempotency-Key")). 0 means none; a cooldown is then
-// of no use.
+// WithReplay stores a successful response for keep, 5s to 31 days, and replays it to retries with
+// the header Idempotency-Replayed. A different request with the same key gets 422. After a failure
+// the next request runs. The key must name one submission of one user, such as Join(user,
+// Header("Idempotency-Key")). 0 disables it; any other value overrides [WithCooldown].
 //
-// The handler works on when its client has gone, so of several locks this is the outermost: see WithDetached. The whole body is read
-// before: see WithMaxBody. See docs/duplicates.md for what is kept, and for the three cases in which a request may run twice.
+// It implies [WithDetached], so make it the outermost lock. The whole body is read first; see
+// [WithMaxBody]. docs/duplicates.md says what is stored, and when a request can still run twice.
 func WithReplay(keep time.Duration) Option {
 	admit.RequireReplay(keep)
 	return func(m *middleware) { m.Replay = keep }
 }
 
-// WithMaxReplay sets how large a body WithReplay keeps: 64 KiB unless set. A larger answer is given whole, and who asks again is
-// told that the request is completed; so is everybody with 0, which keeps no answers at all.
+// WithMaxReplay sets the largest body that [WithReplay] stores; the default is 64 KiB. A larger
+// response is sent in full, and a retry is told that the request is completed. With 0 no response
+// is stored.
 func WithMaxReplay(n int) Option {
 	admit.RequireBytes("WithMaxReplay", int64(n), 0)
 	return func(m *middleware) { m.MaxReplay = n }
 }
 
-// WithDetached lets the handler work on when its client has gone. Its context then ends only when the lock is lost, at
-// core.Locks.Close and at the request's own deadline, and what it writes to the client succeeds. Of several locks it belongs to the
-// outermost: when the client has gone, the handler is not told any more that one further out is lost.
+// WithDetached lets the handler continue after its client has left. Its writes then succeed, and
+// its context ends only when the lock is lost, at [core.Locks.Close] or at a deadline that the
+// server set. Use it on the outermost lock: once the client has left, the handler no longer learns
+// that an outer lock was lost.
 func WithDetached() Option { return func(m *middleware) { m.Detached = true } }
 
-// WithSuccess has fn say, after the handlers, whether the request has succeeded: for WithCooldown and WithReplay.
+// WithSuccess replaces the rule for what counts as a success in [WithCooldown] and [WithReplay]. fn
+// is called after the handlers. It cannot make a success of an inner lock's rejection, or of a
+// handler that wrote nothing after its context ended.
 func WithSuccess(fn func(c *gin.Context) bool) Option {
 	admit.RequireFunc("WithSuccess", fn)
 	return func(m *middleware) { m.isSuccess = fn }
 }
 
-// WithRetryAfter sets what clients are told to wait when the key is busy or the backend away: 1 s unless set, rounded
-// up to seconds, and for a busy key never beyond what is left of the holder's lease. 0 means the default. What is left
-// of a cooldown, or of a quarantine of RedLock, is always told exactly.
+// WithRetryAfter sets the Retry-After for a busy key or an unavailable backend; the default, and 0,
+// mean 1s. It is rounded up to seconds, and for a busy key it never exceeds the rest of the
+// holder's lease. The rest of a cooldown or of a RedLock quarantine is always reported as it is.
 func WithRetryAfter(d time.Duration) Option {
 	admit.RequireDuration("WithRetryAfter", d)
 	return func(m *middleware) { m.RetryAfter = d }
 }
 
-// WithPerRoute locks the operation instead of the resource: the key becomes "METHOD pattern key". A handler that is
-// registered for several methods is an operation for each.
+// WithPerRoute locks the operation instead of the resource: the key becomes "METHOD pattern key". A
+// handler that is registered for several methods is a separate operation for each.
 func WithPerRoute() Option { return func(m *middleware) { m.PerRoute = true } }
 
-// WithMaxBody sets how many bytes of a body are read before the lock is asked for: 1 MiB unless set. A longer one is
-// answered 413 where the key or WithReplay needs the body, and is left to the handler otherwise.
+// WithMaxBody sets how many bytes of a body are read before the lock is taken; the default is 1
+// MiB. A longer body gets 413 if the key or [WithReplay] needs it, and is otherwise left to the
+// handler.
 func WithMaxBody(n int64) Option {
 	admit.RequireBytes("WithMaxBody", n, 1)
 	return func(m *middleware) { m.MaxBody = n }
 }
 
-// WithSkipper lets requests for which skip is true pass without a lock.
+// WithSkipper lets requests for which skip returns true pass without a lock.
 func WithSkipper(skip func(*gin.Context) bool) Option {
 	admit.RequireFunc("WithSkipper", skip)
 	return func(m *middleware) { m.skip = skip }
 }
 
-// WithAllowDegraded says whether a lock that could only be had without its store, by the fallback, is good enough: true
-// unless set. With false such a request is answered 503.
+// WithAllowDegraded sets whether a lock that a fallback granted without the backend is accepted;
+// the default is true. With false such a request gets 503.
 func WithAllowDegraded(allow bool) Option {
 	return func(m *middleware) { m.RefuseDegraded = !allow }
 }
 
-// WithErrorHandler has fn answer the requests that are turned away; err is a *httplock.Refusal. The request is aborted
-// and its status set before, so fn may leave both as they are.
+// WithErrorHandler lets fn respond to rejected requests; err is a [*httplock.Refusal]. The request
+// is already aborted and its status set, so fn may leave both as they are.
 func WithErrorHandler(fn func(c *gin.Context, err error)) Option {
 	admit.RequireFunc("WithErrorHandler", fn)
 	return func(m *middleware) { m.onError = fn }

@@ -1,57 +1,68 @@
-// Package httplock locks handlers of net/http by a key of the request: two requests for one order never run at once, on
-// any machine that shares the lock.
+// Package httplock locks net/http handlers by a key from the request. Two requests for the same
+// order never run concurrently, on any instance that shares the backend.
 //
 //	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order")(pay))
 //
-// The key is the resource: "order:42" on every route that has the parameter, so a payment keeps a cancellation out.
-// "id" is a poor name for it, since /users/{id} has it too: say Named("order", Param("id")). WithPerRoute locks one
-// operation instead.
+// The key names the resource. It is "order:42" on every route with that parameter, so a payment
+// excludes a cancellation. If the parameter is called "id", as in /users/{id} too, use
+// Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
-// # Where it stands
+// # Placement
 //
-// Inside the router, around the handler of a route, for only there the route's parameters are known. After recovery and
-// authentication, so that a stranger cannot keep others out, and inside timeouts, so that a wait ends with them.
+// Wrap a route's handler inside the router, because path parameters are known only there. Put the
+// lock inside recovery and authentication, so that unauthorized callers cannot take it, and inside
+// timeouts, so that they end the wait. docs/middleware-order.md has the details.
 //
-// # What the handler sees
+// Do not use this package through fiber's adaptor.HTTPMiddleware. It runs the handler after the
+// middleware has returned, so nothing is locked. Use contrib/fiberlock.
 //
-// It runs under the context of the lease, found by core.FromContext: the context ends when the lock is lost, with cause
-// core.ErrLost. Work that must stop then passes the context on; a write that must not come late carries the lease's
-// Fence. The lock is freed when the handler returns or panics, not when the client hangs up. An answer is never rewritten. A
-// handler that writes none when it has lost its lock is answered 503.
+// # In the handler
 //
-// A client must not keep the lock by sending its body slowly, so give the http.Server a ReadTimeout. Where it has none,
-// reading fails once the handler has waited 5 s for a client that sends less than 240 bytes a second. A negative one
-// means no limit.
+// The handler runs under the context of the lease, which [core.FromContext] returns. If the lock is
+// lost, that context ends with the cause [core.ErrLost]. Pass it on to work that must stop then, and
+// protect late writes with the lease's fencing token. A handler that writes nothing after losing its
+// lock gets 503; a response that it did write is never replaced.
 //
-// # What the client sees
+// The lock is released when the handler returns or panics, not when the client disconnects.
 //
-// A request that is turned away gets an answer of type application/problem+json (RFC 9457), unless WithErrorHandler
-// says otherwise. The sections below are the types; a client may tell them apart by their URL.
+// Give the [http.Server] a ReadTimeout, so that a client cannot keep the lock by sending its body
+// slowly. Without one, reads fail once the handler has waited 5s for a client that sends less than
+// 240 bytes per second. A negative ReadTimeout turns that off.
+//
+// # Rejections
+//
+// A rejected request gets an application/problem+json response (RFC 9457), unless
+// [WithErrorHandler] responds. Each of the following sections is a problem type, and its URL is the
+// value of the "type" member.
+//
+// A client that leaves while it waits is logged with a bare 499. So that an HTTP/1 server notices
+// the disconnect, a body of known length up to [WithMaxBody] is read before the lock is taken.
 //
 // # Busy
 //
-// Status 409: another request for this resource is being handled. Retry-After says when to come again.
+// Status 409: another request for this resource is being handled. Retry after Retry-After.
 //
 // # Completed
 //
-// Status 409: the same has succeeded before, and WithCooldown keeps repetitions out until Retry-After has passed. Without a
-// Retry-After there is nothing to come again for: WithReplay would have given the first answer, which was too large to keep.
+// Status 409: the same request has already succeeded. With [WithCooldown], Retry-After is the rest of
+// the cooldown. With [WithReplay] there is no Retry-After: the first response could not be stored,
+// for example because it was too large, and a retry will not get it.
 //
 // # Mismatch
 //
-// Status 422: under WithReplay, another request has been sent with this key.
+// Status 422: this key was already used for a different request.
 //
 // # Bad key
 //
-// Status 400: what the key is read from is missing, empty, malformed, over 4 KB or given more than once.
+// Status 400: the value for the key is missing, empty, malformed, ambiguous or over 4 KB.
 //
 // # Too large
 //
-// Status 413: the body in which the key stands is over the cap of WithMaxBody.
+// Status 413: the key or the fingerprint needs the body, and it is over the limit of [WithMaxBody].
 //
 // # Body timeout
 //
-// Status 408: the body that the key or the fingerprint needs did not arrive within the server's ReadTimeout.
+// Status 408: the key or the fingerprint needs the body, and it did not arrive in time.
 //
 // # Unsupported media
 //
@@ -59,14 +70,11 @@
 //
 // # Unavailable
 //
-// Status 503 with Retry-After: the lock's backend is away or closed, too many wait, or the server's own deadline ended
-// the wait.
+// Status 503 with Retry-After: the backend is unavailable or closed, too many requests are waiting,
+// the server's own deadline ended the wait, or the lock was lost.
 //
 // # Internal
 //
-// Status 500, and logged: a mistake in the program or its set-up, such as no Locker, or a parameter that the route does
-// not declare.
-//
-// A client that goes away while it waits leaves a bare 499 for the access log. So that the server notices over HTTP/1 too,
-// a body of known length up to the cap of WithMaxBody is read before the lock is asked for.
+// Status 500, logged: a programming or configuration error, such as a missing Locker or a parameter
+// that the route does not declare.
 package httplock

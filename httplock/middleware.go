@@ -7,15 +7,17 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
-// By returns a middleware that runs the handler under the lock of the request's key. Requests with other keys run side
-// by side; one whose key is held is answered 409, or waits when WithAcquire gives core.WithWait.
+// By returns a middleware that runs the handler under the lock for the request's key. Requests with
+// different keys run concurrently. A request whose key is held gets 409, or waits if [WithAcquire]
+// has [core.WithWait].
 //
-// It panics when key is nil or an option means nothing.
+// It panics if key is nil.
 func By(key KeyFunc, opts ...Option) func(http.Handler) http.Handler {
 	return newConfig(key, opts).wrap
 }
 
-// ByParam is By(Param(name), opts...). It locks a resource, so it panics with WithReplay, whose key names a submission.
+// ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
+// whose key must name a submission.
 func ByParam(name string, opts ...Option) func(http.Handler) http.Handler {
 	c := newConfig(Param(name), opts)
 	c.RequireSubmission("httplock", name)
@@ -55,7 +57,7 @@ func (x *exchange) Route() string { return x.outer.Pattern }
 
 // Handle runs the handler.
 func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
-	defer web.Settle(x.outer, r)
+	defer web.CopyBack(x.outer, r)
 	x.next.ServeHTTP(o.Writer(), r)
 	if x.isSuccess != nil {
 		return x.isSuccess(r, o.Status()), nil

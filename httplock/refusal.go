@@ -12,7 +12,8 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// StatusClientGone is what a request gets whose client went away while it waited: nobody reads it but the access log.
+// StatusClientGone is the status of a request whose client left while it waited. Only the access
+// log sees it.
 const StatusClientGone = 499
 
 // The types of a Refusal. Each is the URL of its description.
@@ -26,50 +27,51 @@ const (
 	TypeUnsupportedMedia = types + "Unsupported_media"
 	TypeUnavailable      = types + "Unavailable"
 	TypeInternal         = types + "Internal"
-	// TypeBlank says no more than the status does.
+	// TypeBlank adds nothing to the status.
 	TypeBlank = "about:blank"
 
 	types = "https://pkg.go.dev/github.com/latchkit/latchkit/httplock#hdr-"
 )
 
-// Refusal is why a request was turned away, as the client is to see it. Error handlers get it as an error; through
-// errors.Is and errors.As the cause is found: core.ErrNotAcquired, core.ErrUnavailable, core.ErrInvalidKey, ...
+// Refusal describes a rejected request as the client sees it. Error handlers receive it as an
+// error, and errors.Is and errors.As find its cause, such as [core.ErrNotAcquired],
+// [core.ErrUnavailable] or [core.ErrInvalidKey].
 type Refusal struct {
-	// Status of the answer: 400, 408, 409, 413, 415, 422, 499, 500 or 503.
+	// Status is the status of the response: 400, 408, 409, 413, 415, 422, 499, 500 or 503.
 	Status int
-	// Type and Title are those of the problem (RFC 9457); Detail is more about this one, often empty. They repeat
-	// nothing that the client has sent, nor what went wrong inside.
+	// Type, Title and Detail are the members of the problem (RFC 9457); Detail is often empty. They
+	// contain neither what the client sent nor internal errors.
 	Type, Title, Detail string
-	// RetryAfter is when to come again; 0: no advice.
+	// RetryAfter is the delay before a retry. 0 means no advice.
 	RetryAfter time.Duration
 
 	cause error
 }
 
-// Error is for logs: it has the cause, with the key.
+// Error returns text for logs. It includes the cause and the key.
 func (r *Refusal) Error() string {
 	return fmt.Sprintf("latchkit: refused with %d: %v", r.Status, r.cause)
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (r *Refusal) Unwrap() error { return r.cause }
 
-// Write answers the request: a problem of type application/problem+json with Retry-After, or the bare status when the
-// client has gone. It must not follow another answer.
+// Write sends the refusal as application/problem+json with Retry-After, or as a bare status if the
+// client has left. Nothing may have been written before.
 func (r *Refusal) Write(w http.ResponseWriter) {
 	r.Advise(w.Header())
 	if r.Status == StatusClientGone {
 		w.WriteHeader(r.Status)
 		return
 	}
-	body, _ := r.MarshalJSON() // of strings and a number
+	body, _ := r.MarshalJSON() // cannot fail for strings and a number
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	w.WriteHeader(r.Status)
-	_, _ = w.Write(body) // a client that does not read its answer is no concern of ours
+	_, _ = w.Write(body) // the client may have left
 }
 
-// Advise sets the header Retry-After, in whole seconds rounded up, where there is advice.
+// Advise sets the Retry-After header, rounded up to seconds, if there is a delay to advise.
 func (r *Refusal) Advise(header http.Header) {
 	if r.RetryAfter > 0 {
 		seconds := (r.RetryAfter + time.Second - 1) / time.Second
@@ -77,7 +79,7 @@ func (r *Refusal) Advise(header http.Header) {
 	}
 }
 
-// MarshalJSON gives the members of the problem.
+// MarshalJSON returns the members of the problem.
 func (r *Refusal) MarshalJSON() ([]byte, error) {
 	return json.Marshal(struct {
 		Type   string `json:"type"`
@@ -87,14 +89,15 @@ func (r *Refusal) MarshalJSON() ([]byte, error) {
 	}{r.Type, r.Title, r.Status, r.Detail})
 }
 
-// RefusalOf turns an error of core.Acquire under ctx, or of a KeyFunc, into what this package would answer: for handlers
-// that lock by hand. What only the people who run the service can mend is logged.
+// RefusalOf returns the response that the middleware would give for an error of Acquire under ctx,
+// or of a KeyFunc. It is for handlers that use the core API. It logs outages and programming
+// errors.
 func RefusalOf(ctx context.Context, err error) *Refusal {
 	var v *admit.Rejection
 	if !errors.As(err, &v) {
 		v = new(admit.Guard).Refuse(ctx, err)
 	}
-	r := replies[v.Reason]
+	r := refusals[v.Reason]
 	r.RetryAfter, r.cause = v.RetryAfter, v.Err
 	if text := v.Text(); text != "" {
 		r.Detail = text
@@ -102,8 +105,8 @@ func RefusalOf(ctx context.Context, err error) *Refusal {
 	return &r
 }
 
-// replies is the table of replies, for HTTP.
-var replies = map[admit.Reason]Refusal{
+// refusals maps each reason to its HTTP response.
+var refusals = map[admit.Reason]Refusal{
 	admit.Busy: {Status: http.StatusConflict, Type: TypeBusy,
 		Title: "The resource is busy", Detail: "Another request for this resource is being handled."},
 	admit.Completed: {Status: http.StatusConflict, Type: TypeCompleted,

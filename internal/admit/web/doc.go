@@ -1,4 +1,4 @@
-// Package web is what the HTTP adapters share below their public faces: the values that a request carries, bodies that
-// are read for a key and given back whole, and a handler's answer on its way to the client, which is kept for those who ask
-// again. What is public of it stands in httplock, ginlock, echolock and echo5lock.
+// Package web is the shared implementation of the HTTP adapters. It reads keys and fingerprints from
+// requests, restores the bodies that it has read, records what the handler writes, and stores and
+// replays responses. An adapter implements [Exchange] and calls [Settings.Serve].
 package web

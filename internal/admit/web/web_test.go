@@ -16,14 +16,14 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-func TestSettle(t *testing.T) {
+func TestCopyBack(t *testing.T) {
 	outer := httptest.NewRequest(http.MethodPost, "/?a=1", nil)
 	inner := outer.WithContext(context.Background())
 	inner.Pattern = "POST /{$}"
 	if err := inner.ParseForm(); err != nil {
 		t.Fatal(err)
 	}
-	Settle(outer, inner)
+	CopyBack(outer, inner)
 	if outer.Pattern != inner.Pattern || outer.Form.Get("a") != "1" {
 		t.Errorf("%q, %v", outer.Pattern, outer.Form)
 	}
