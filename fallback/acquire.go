@@ -3,7 +3,6 @@ package fallback
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -13,21 +12,26 @@ import (
 const degradedReason = "open"
 
 // Acquire implements [driver.Backend].
-func (b *backend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (b *Backend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	return b.route(ctx, h, b.acquireRemote, b.acquireLocalLocked)
 }
 
-func (b *backend) acquireRemote(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
+func (b *Backend) acquireRemote(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
 	sent := time.Now()
 	if err := b.checkUnsyncedHolds(ctx, h); err != nil {
 		return driver.Grant{}, err
 	}
 
 	grant, err := b.remote.Acquire(ctx, h)
+	if errors.Is(err, driver.ErrUnavailable) {
+		err = n.recordFailure(sent, h, err)
+	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	n.sampleLocked(sent, h, err)
+	if !errors.Is(err, driver.ErrUnavailable) {
+		n.recordReplyLocked(sent, err)
+	}
 	if err != nil {
 		// The server may have granted it anyway. The engine rolls that back once it stops trying.
 		return grant, err
@@ -43,10 +47,10 @@ func (b *backend) acquireRemote(ctx context.Context, n *node, h driver.Hold) (dr
 
 // checkUnsyncedHolds refuses h if it conflicts with a hold of this process that the remote backend
 // may not know yet. Otherwise the backend would grant h, and h would block that hold's resync.
-func (b *backend) checkUnsyncedHolds(ctx context.Context, h driver.Hold) error {
+func (b *Backend) checkUnsyncedHolds(ctx context.Context, h driver.Hold) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !slices.ContainsFunc(b.holds[h.Key.String()], func(own *hold) bool { return !own.isSynced() }) {
+	if !b.holds.hasUnsynced(h.Key) {
 		return nil
 	}
 
@@ -67,15 +71,15 @@ func (b *backend) checkUnsyncedHolds(ctx context.Context, h driver.Hold) error {
 // acceptGrantLocked records that the remote backend granted or extended h, provided that mirror
 // can do the same in the local backend. That fails if others in this process hold the key or if
 // the hold has ended locally. The grant is then void, and the caller must roll it back.
-func (b *backend) acceptGrantLocked(ctx context.Context, n *node, h driver.Hold, sent time.Time, grant driver.Grant,
+func (b *Backend) acceptGrantLocked(ctx context.Context, n *node, h driver.Hold, sent time.Time, grant driver.Grant,
 	mirror func(context.Context, driver.Hold) (driver.Grant, error),
 ) (driver.Grant, error) {
 	if _, err := mirror(ctx, b.toLocalLocked(h, sent)); err != nil {
 		return driver.Grant{}, err
 	}
 
-	own := b.trackLocked(n, h)
-	own.state = stored
+	own := b.holds.track(n, h)
+	b.holds.setState(own, stored)
 	own.localSince = time.Time{}
 	own.Fence = h.Fence
 	own.extendTo(sent.Add(h.TTL))
@@ -85,7 +89,7 @@ func (b *backend) acceptGrantLocked(ctx context.Context, n *node, h driver.Hold,
 	return grant, nil
 }
 
-func (b *backend) acquireLocalLocked(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
+func (b *Backend) acquireLocalLocked(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
 	now := time.Now()
 	if b.settings.policy == Allow {
 		b.failOpen[h.Owner] = now
@@ -93,11 +97,14 @@ func (b *backend) acquireLocalLocked(ctx context.Context, n *node, h driver.Hold
 		return driver.Grant{Degraded: degradedReason, Open: true}, nil
 	}
 
+	if err := n.checkDrainLocked(); err != nil {
+		return driver.Grant{}, err
+	}
 	if _, err := b.local.Acquire(ctx, b.toLocalLocked(h, now)); err != nil {
 		return driver.Grant{}, err
 	}
 
-	own := b.trackLocked(n, h)
+	own := b.holds.track(n, h)
 	own.degraded, own.localSince = true, now
 	b.reportDegradedLocked(Granted, n, h.Key)
 	return driver.Grant{Degraded: degradedReason}, nil
@@ -106,11 +113,11 @@ func (b *backend) acquireLocalLocked(ctx context.Context, n *node, h driver.Hold
 // toLocalLocked adapts h, which was requested at sent, to the local backend. It gets the rest of
 // its TTL and no replicas. If it joins an exported hold, it joins this process's part of that
 // hold, or is an ordinary hold if there is none.
-func (b *backend) toLocalLocked(h driver.Hold, sent time.Time) driver.Hold {
+func (b *Backend) toLocalLocked(h driver.Hold, sent time.Time) driver.Hold {
 	h.TTL = max(h.TTL-time.Since(sent), time.Millisecond)
 	h.Replicas = 0
 	if h.Join != "" {
-		h.Join = b.localParticipantLocked(h.Key, h.Join)
+		h.Join = b.holds.participant(h.Key, h.Join)
 	}
 	return h
 }

@@ -2,9 +2,12 @@ package fallback_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
 )
 
@@ -32,6 +35,31 @@ func BenchmarkAcquire(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				pair()
+			}
+		})
+	}
+}
+
+// BenchmarkReaders measures one more reader of a key that has many. Compare the two sizes.
+func BenchmarkReaders(b *testing.B) {
+	for _, readers := range []int{1000, 10_000} {
+		b.Run(fmt.Sprint(readers), func(b *testing.B) {
+			backend := fallback.Wrap(core.Local())
+			join := func() driver.Hold {
+				h := driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), Kind: driver.Shared, TTL: time.Hour}
+				if _, err := backend.Acquire(b.Context(), h); err != nil {
+					b.Fatal(err)
+				}
+				return h
+			}
+			for range readers {
+				join()
+			}
+
+			for b.Loop() {
+				if _, err := backend.Release(b.Context(), join(), driver.After{}); err != nil {
+					b.Fatal(err)
+				}
 			}
 		})
 	}

@@ -1,7 +1,6 @@
 package fallback
 
 import (
-	"errors"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -13,12 +12,14 @@ import (
 
 // node is one server of the remote backend, with its circuit breaker.
 type node struct {
-	backend *backend
+	backend *Backend
 	name    string
 	breaker *gobreaker.TwoStepCircuitBreaker[struct{}] // called only with backend.mu held
 	state   atomic.Int64                               // the breaker's state, readable without a lock
 
-	lastResyncFailed bool // used only by tryRecover, which never runs concurrently with itself
+	// Used only by tryRecover, which never runs concurrently with itself.
+	lastResyncFailed      bool
+	lastProbeInconclusive bool
 
 	// Guarded by backend.mu.
 	changedAt      time.Time // when the breaker last left or entered the closed state
@@ -31,6 +32,12 @@ type node struct {
 	takenElsewhere int    // leases that the last resync found taken
 	localGrants    int    // since the last log line
 	lastLog        time.Time
+	drainWatchers  map[*func(turn string)]struct{}
+
+	// gobreaker calls ReadyToTrip under its own mutex and ours. These fields let the user's
+	// function run outside of both: see recordFailure.
+	counts   gobreaker.Counts // as of the last failure
+	mustOpen bool             // the next failure opens the breaker
 }
 
 // breakerState returns the state of the node's breaker.
@@ -40,14 +47,19 @@ func (n *node) breakerState() gobreaker.State { return gobreaker.State(n.state.L
 func (n *node) breakerOpen() bool { return n.breakerState() != gobreaker.StateClosed }
 
 // nodeLocked returns the named node, which it creates on first use.
-func (b *backend) nodeLocked(name string) *node {
+func (b *Backend) nodeLocked(name string) *node {
 	if n := b.nodes[name]; n != nil {
 		return n
 	}
 
-	n := &node{backend: b, name: name, changedAt: time.Now()}
+	n := &node{backend: b, name: name, changedAt: time.Now(), drainWatchers: map[*func(string)]struct{}{}}
 	settings := b.settings.breaker
+	settings.IsSuccessful, settings.IsExcluded = nil, nil // classify applies them
 	settings.OnStateChange = n.stateChangedLocked
+	settings.ReadyToTrip = func(counts gobreaker.Counts) bool {
+		n.counts = counts
+		return n.mustOpen
+	}
 	n.breaker = gobreaker.NewTwoStepCircuitBreaker[struct{}](settings)
 
 	b.nodes[name] = n
@@ -56,7 +68,7 @@ func (b *backend) nodeLocked(name string) *node {
 }
 
 // lockNode locks b.mu and returns the node that serves key.
-func (b *backend) lockNode(key driver.Key) *node {
+func (b *Backend) lockNode(key driver.Key) *node {
 	name := b.Node(key)
 	b.mu.Lock()
 	b.closed = false
@@ -73,7 +85,7 @@ func (b *backend) lockNode(key driver.Key) *node {
 }
 
 // lockSyncedNode is like lockNode, but waits while the node is resyncing.
-func (b *backend) lockSyncedNode(key driver.Key) *node {
+func (b *Backend) lockSyncedNode(key driver.Key) *node {
 	for {
 		n := b.lockNode(key)
 		if !n.resyncing {
@@ -84,62 +96,22 @@ func (b *backend) lockSyncedNode(key driver.Key) *node {
 	}
 }
 
-// sampleWindow is the time within which equal outcomes count as one sample, because one short
-// glitch fails many calls at once.
-const sampleWindow = 100 * time.Millisecond
-
-// sampleLocked reports the outcome of a remote call for h to the breaker.
-func (n *node) sampleLocked(sent time.Time, h driver.Hold, err error) {
-	now := time.Now()
-	sinceLast := now.Sub(n.lastSample)
-
-	// A server that is out of memory still refuses held keys, so a refusal soon after a failure is
-	// no success. The call that failed retries within this time and settles the matter.
-	if errors.Is(err, driver.ErrNotAcquired) && n.lastFailure != nil && sinceLast < 3*sampleWindow {
-		return
-	}
-	if !errors.Is(err, driver.ErrUnavailable) {
-		err = nil
-	}
-
-	outdated := n.breakerOpen() || sent.Before(n.changedAt)
-	repeatsLast := (err == nil) == (n.lastFailure == nil) && sinceLast < sampleWindow
-	if outdated || repeatsLast || isExcused(h, err) {
-		return
-	}
-
-	n.lastSample, n.lastFailure, n.lastOwner = now, err, h.Owner
-	if done, refused := n.breaker.Allow(); refused == nil {
-		done(err)
-	}
-}
-
-// isExcused reports whether err is no evidence of an outage: h's replicas are behind, a Cluster
-// slot is migrating, or RedLock nodes are in quarantine.
-func isExcused(h driver.Hold, err error) bool {
-	if err == nil {
-		return false
-	}
-	var quarantine *driver.QuarantineError
-	mayLackReplicas := h.Replicas > 0 && !errors.Is(err, driver.ErrUnsent)
-	return mayLackReplicas || isSlotMigrating(err) || errors.As(err, &quarantine)
-}
-
-func isSlotMigrating(err error) bool { return err != nil && strings.Contains(err.Error(), "TRYAGAIN") }
-
 // stateChangedLocked is called by the breaker on each transition.
 func (n *node) stateChangedLocked(breakerName string, from, to gobreaker.State) {
 	b := n.backend
 	n.state.Store(int64(to))
 	b.notifyLocked(n.eventLocked(from.String(), to))
 	if fn := b.settings.breaker.OnStateChange; fn != nil {
-		b.userCalls.add(func() { fn(strings.TrimSpace(breakerName+" "+n.name), from, to) })
+		b.stateChanges.add(func() {
+			b.guard.Call("OnStateChange", func() { fn(strings.TrimSpace(breakerName+" "+n.name), from, to) })
+		})
 	}
 
 	switch {
 	case from == gobreaker.StateClosed:
 		n.changedAt = time.Now()
 		n.logOutageLocked()
+		n.scheduleDrainEnd()
 		n.scheduleProbeLocked(b.settings.breaker.Timeout)
 	case to == gobreaker.StateClosed:
 		n.changedAt = time.Now()

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
@@ -181,6 +185,87 @@ func TestBreaker_IgnoresGlitchesBetweenRefusals(t *testing.T) {
 				}
 				time.Sleep(10 * time.Millisecond)
 			}
+		}
+	})
+}
+
+func TestBreaker_IgnoresInconclusiveErrors(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s), core.WithTTL(time.Second))
+		renewed, released := acquire(t, locks, "renewed"), acquire(t, locks, "released")
+
+		s.set("", migrating)
+		if err := released.Release(t.Context()); !errors.Is(err, core.ErrUnavailable) {
+			t.Errorf("Release: %v", err)
+		}
+		if _, err := locks.Acquire(t.Context(), "k", core.WithWait(time.Minute)); !errors.Is(err, core.ErrUnavailable) {
+			t.Errorf("Acquire: %v", err)
+		}
+		if renewed.Degraded() || renewed.Context().Err() == nil {
+			t.Error("a lease was renewed locally")
+		}
+	})
+}
+
+// The server is no longer down, but this process cannot use it. Local locks would now be second holders.
+func TestBreaker_ClosesWithoutEvidenceOfOutage(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s))
+		open(t, s, locks, migrating)
+
+		time.Sleep(3 * time.Second)
+		if state := states(locks)[""]; state != "open" {
+			t.Errorf("after one inconclusive probe the breaker is %s", state)
+		}
+		time.Sleep(2 * time.Second)
+		if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrUnavailable) {
+			t.Errorf("after two: %v", err)
+		}
+	})
+}
+
+func TestBackend_States(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster()
+		b := fallback.Wrap(c).(*fallback.Backend)
+		locks := engine(t, b)
+		release(t, acquire(t, locks, "b1"))
+		if state := b.State(); state != gobreaker.StateClosed {
+			t.Errorf("State() = %v before the outage", state)
+		}
+
+		c.set("b", down)
+		release(t, acquire(t, locks, "b1"))
+		want := map[string]gobreaker.State{"a": gobreaker.StateClosed, "b": gobreaker.StateOpen}
+		if got := b.States(); !maps.Equal(got, want) || b.State() != gobreaker.StateOpen {
+			t.Errorf("States() = %v, State() = %v", got, b.State())
+		}
+
+		synctest.Wait()
+		if got, want := b.Breakers(), locks.Breakers(); !slices.Equal(got, want) || got[1].Err == nil || got[1].Since.IsZero() {
+			t.Errorf("Breakers() = %v, want %v", got, want)
+		}
+	})
+}
+
+// Once the breaker is open, waiting callers are served locally or sleep. They do not poll the server.
+func TestBreaker_OpenStopsCallsToServer(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s, fallback.WithDrain(10*time.Second)))
+		s.set("", down)
+		_, _ = locks.Acquire(t.Context(), "opens the breaker")
+
+		before := s.count()
+		var waiters sync.WaitGroup
+		for i := range 100 {
+			waiters.Go(func() { release(t, acquire(t, locks, fmt.Sprint(i), core.WithWait(time.Minute))) })
+		}
+		waiters.Wait()
+		if calls := s.count() - before; calls > 210 {
+			t.Errorf("%d calls to the server for 100 locks", calls)
 		}
 	})
 }

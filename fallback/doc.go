@@ -17,6 +17,7 @@
 //
 // Only an outage of the key's server counts as a failure. All failures within 100 ms are one
 // sample, and the third failed sample in a row opens the breaker. Until then a call is retried for
-// about a second. Contention, a cancelled caller, missing permissions, too few replicas for
-// [core.WithReplicas], a migrating Cluster slot and a RedLock quarantine are not failures.
+// about a second. Any other error goes to the caller, because other processes may be using the
+// server: a wrong configuration, an exhausted connection pool, missing permissions, too few
+// replicas for [core.WithReplicas], a migrating Cluster slot or a RedLock quarantine.
 package fallback

@@ -1,6 +1,8 @@
 package fallback
 
 import (
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/sony/gobreaker/v2"
@@ -41,15 +43,24 @@ func (c Crossing) String() string {
 	case TakenElsewhere:
 		return "taken elsewhere"
 	}
-	return ""
+	return "unknown"
 }
 
-// Report implements [driver.Reporter]. It delivers the current state of each breaker, and then
-// every event.
-func (b *backend) Report(notify func(event any)) {
-	if reporter, ok := b.remote.(driver.Reporter); ok {
-		reporter.Report(func(event any) { b.engineEvents.add(func() { notify(event) }) })
-	}
+// subscriber is an engine that receives events. It lets go of the engine when the subscription is
+// cancelled, because a wrapped [driver.Reporter] keeps its receivers for ever.
+type subscriber struct {
+	notify atomic.Pointer[func(event any)] // nil once cancelled
+}
+
+// Report implements [driver.Reporter]. It is [Backend.Subscribe] without a way to cancel.
+func (b *Backend) Report(notify func(event any)) { b.Subscribe(notify) }
+
+// Subscribe implements [driver.Subscriber]. It delivers the current state of each breaker, and then
+// every event until cancel is called.
+func (b *Backend) Subscribe(notify func(event any)) (cancel func()) {
+	s := &subscriber{}
+	s.notify.Store(&notify)
+	cancelRemote := b.subscribeRemote(func(event any) { b.deliver(s, event) })
 
 	// Most backends have one node. Create it now, so that its state is known before the first lock.
 	name := b.Node(driver.Key{Name: "any"})
@@ -58,18 +69,45 @@ func (b *backend) Report(notify func(event any)) {
 	b.nodeLocked(name)
 
 	for _, n := range b.nodes {
-		event := n.eventLocked("", n.breakerState())
-		b.engineEvents.add(func() { notify(event) })
+		b.deliver(s, n.eventLocked("", n.breakerState()))
 	}
-	b.subscribers = append(b.subscribers, notify)
+	b.subscribers = append(b.subscribers, s)
 	b.openEngines++
+
+	return func() {
+		s.notify.Store(nil)
+		cancelRemote()
+
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.subscribers = slices.DeleteFunc(b.subscribers, func(other *subscriber) bool { return other == s })
+	}
+}
+
+// subscribeRemote subscribes to the events of the wrapped backend, if it has any.
+func (b *Backend) subscribeRemote(notify func(event any)) (cancel func()) {
+	switch remote := b.remote.(type) {
+	case driver.Subscriber:
+		return remote.Subscribe(notify)
+	case driver.Reporter:
+		remote.Report(notify)
+	}
+	return func() {}
 }
 
 // notifyLocked queues event for every engine.
-func (b *backend) notifyLocked(event any) {
-	for _, notify := range b.subscribers {
-		b.engineEvents.add(func() { notify(event) })
+func (b *Backend) notifyLocked(event any) {
+	for _, s := range b.subscribers {
+		b.deliver(s, event)
 	}
+}
+
+func (b *Backend) deliver(s *subscriber, event any) {
+	b.engineEvents.add(func() {
+		if notify := s.notify.Load(); notify != nil {
+			b.guard.Call("event subscriber", func() { (*notify)(event) })
+		}
+	})
 }
 
 func (n *node) eventLocked(from string, to gobreaker.State) driver.BreakerEvent {
@@ -84,7 +122,7 @@ func (n *node) eventLocked(from string, to gobreaker.State) driver.BreakerEvent 
 const maxQueuedDegradations = 1024
 
 // reportDegradedLocked queues a call of the WithOnDegraded callback.
-func (b *backend) reportDegradedLocked(what Crossing, n *node, key driver.Key) {
+func (b *Backend) reportDegradedLocked(what Crossing, n *node, key driver.Key) {
 	if what == Granted {
 		n.localGrants++
 	}
@@ -93,12 +131,12 @@ func (b *backend) reportDegradedLocked(what Crossing, n *node, key driver.Key) {
 	if fn == nil {
 		return
 	}
-	if b.userCalls.len() >= maxQueuedDegradations {
+	if b.degradations.len() >= maxQueuedDegradations {
 		b.missed++
 		return
 	}
 
 	d := Degradation{What: what, Key: key.String(), Node: n.name, At: time.Now(), Missed: b.missed}
 	b.missed = 0
-	b.userCalls.add(func() { fn(d) })
+	b.degradations.add(func() { b.guard.Call("WithOnDegraded", func() { fn(d) }) })
 }

@@ -2,10 +2,13 @@ package fallback_test
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -66,6 +69,99 @@ func TestLog_OneLinePerMinuteOfOutage(t *testing.T) {
 		}
 		if !strings.Contains(log.String(), "local_grants=6") {
 			t.Errorf("it does not report six locks a minute:\n%s", log.String())
+		}
+	})
+}
+
+// panicHandler is a slog.Handler that records each message and then panics.
+type panicHandler struct {
+	slog.Handler
+	callbacks *sync.Map // the names of the callbacks whose panic was logged
+}
+
+func (h panicHandler) Enabled(context.Context, slog.Level) bool { return true }
+func (h panicHandler) WithAttrs([]slog.Attr) slog.Handler       { return h }
+
+func (h panicHandler) Handle(_ context.Context, r slog.Record) error {
+	r.Attrs(func(a slog.Attr) bool {
+		if a.Key == "callback" {
+			h.callbacks.Store(a.Value.String(), true)
+		}
+		return true
+	})
+	panic("logger")
+}
+
+func TestCallbacks_Panic(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var logged sync.Map
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s,
+			fallback.WithLogger(slog.New(panicHandler{callbacks: &logged})),
+			fallback.WithOnDegraded(func(fallback.Degradation) { panic("callback") }),
+			fallback.WithBreaker(gobreaker.Settings{
+				Timeout:       time.Second,
+				ReadyToTrip:   func(gobreaker.Counts) bool { panic("callback") },
+				IsSuccessful:  func(error) bool { panic("callback") },
+				IsExcluded:    func(error) bool { panic("callback") },
+				OnStateChange: func(string, gobreaker.State, gobreaker.State) { panic("callback") },
+			})))
+
+		open(t, s, locks, none)
+		wantState(t, locks, "", "closed")
+		release(t, acquire(t, locks, "k"))
+
+		synctest.Wait()
+		if _, ok := logged.Load("IsExcluded"); !ok {
+			t.Error("the first panic was not logged")
+		}
+	})
+}
+
+func TestCallbacks_BlockedOneDelaysOneCall(t *testing.T) {
+	for _, blocked := range []string{"ReadyToTrip", "IsSuccessful", "IsExcluded"} {
+		t.Run(blocked, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				entered, unblock := make(chan struct{}), make(chan struct{})
+				defer close(unblock)
+				var wasCalled atomic.Bool
+				blockOnce := func(name string) bool {
+					if name == blocked && !wasCalled.Swap(true) {
+						close(entered)
+						<-unblock
+					}
+					return false
+				}
+
+				s := newStore()
+				s.set("", down)
+				locks := engine(t, fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{
+					ReadyToTrip:  func(gobreaker.Counts) bool { return !blockOnce("ReadyToTrip") },
+					IsSuccessful: func(error) bool { return blockOnce("IsSuccessful") },
+					IsExcluded:   func(error) bool { return blockOnce("IsExcluded") },
+				})))
+				go func() { _, _ = locks.Acquire(t.Context(), "blocked") }()
+
+				<-entered
+				release(t, acquire(t, locks, "other"))
+			})
+		})
+	}
+}
+
+func TestCallbacks_BlockedOnDegradedDelaysNoLogLine(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		var log bytes.Buffer
+		s := newStore()
+		locks := engine(t, fallback.Wrap(s,
+			fallback.WithLogger(slog.New(slog.NewTextHandler(&log, nil))),
+			fallback.WithOnDegraded(func(fallback.Degradation) { <-t.Context().Done() })))
+
+		open(t, s, locks, none)
+		wantState(t, locks, "", "closed")
+		synctest.Wait()
+		if !strings.Contains(log.String(), "has recovered") {
+			t.Errorf("the recovery was not logged:\n%s", log.String())
 		}
 	})
 }

@@ -87,6 +87,48 @@ func ExampleWithLogger() {
 	// second: latchkit: lock not acquired
 }
 
+// Local locks begin 30 s into an outage, when the leases that Redis granted have expired.
+func ExampleWithDrain() {
+	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nothing listens there
+	defer rdb.Close()
+	locks, err := core.New(fallback.Wrap(core.Redis(rdb), fallback.WithDrain(30*time.Second), fallback.WithoutCarryOver()))
+	if err != nil {
+		panic(err)
+	}
+	ctx := context.Background()
+	defer locks.Close(ctx)
+
+	_, err = locks.Acquire(ctx, "order:42")
+	fmt.Println(errors.Is(err, core.ErrUnavailable))
+	// Output: true
+}
+
+// Leases that Redis granted are not renewed locally. New locks are still granted.
+func ExampleWithoutCarryOver() {
+	acquireTwice(fallback.WithoutCarryOver())
+	// Output:
+	// first: <nil>
+	// second: latchkit: lock not acquired
+}
+
+// A health check can read the state of the breakers.
+func ExampleBackend() {
+	backend := fallback.Wrap(core.Local()).(*fallback.Backend)
+	locks, err := core.New(backend)
+	if err != nil {
+		panic(err)
+	}
+	defer locks.Close(context.Background())
+
+	fmt.Println(backend.State(), len(backend.States()), backend.Breakers()[0].State)
+	// Output: closed 1 closed
+}
+
+func ExamplePolicy_String() {
+	fmt.Println(fallback.Local, fallback.Allow)
+	// Output: local allow
+}
+
 // acquireTwice requests the same lock twice while Redis is down.
 func acquireTwice(opt fallback.Option) {
 	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nothing listens there

@@ -10,17 +10,17 @@ import (
 )
 
 // Extend implements [driver.Backend].
-func (b *backend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (b *Backend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	h.Replicas = 0 // only Acquire waits for replicas
 	return b.route(ctx, h, b.extendRemote, b.extendLocalLocked)
 }
 
 // extendRemote extends h in the remote backend. If the backend does not have the hold, and an
 // outage explains that, it acquires the hold again.
-func (b *backend) extendRemote(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
+func (b *Backend) extendRemote(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
 	sent := time.Now()
 	b.mu.Lock()
-	own := b.findLocked(h)
+	own := b.holds.find(h)
 	wasUnsynced := own != nil && own.state != stored
 	b.mu.Unlock()
 
@@ -34,6 +34,9 @@ func (b *backend) extendRemote(ctx context.Context, n *node, h driver.Hold) (dri
 			err = driver.ErrTaken
 		}
 	}
+	if errors.Is(err, driver.ErrUnavailable) {
+		return grant, n.recordFailure(sent, h, err)
+	}
 
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -42,14 +45,12 @@ func (b *backend) extendRemote(ctx context.Context, n *node, h driver.Hold) (dri
 		// Only the success of the owner that failed last counts. Other renewals prove nothing,
 		// because a server that is out of memory still renews.
 		if h.Owner == n.lastOwner {
-			n.sampleLocked(sent, h, nil)
+			n.recordReplyLocked(sent, nil)
 		}
 		grant, err = b.acceptGrantLocked(ctx, n, h, sent, grant, b.local.Extend)
 		if err != nil && reacquired {
 			b.rollBackLocked(n, h) // the hold's own release may have overtaken the Acquire
 		}
-	case errors.Is(err, driver.ErrUnavailable):
-		n.sampleLocked(sent, h, err)
 	case errors.Is(err, driver.ErrLost):
 		b.loseLocked(h, err)
 	}
@@ -61,34 +62,40 @@ func (b *backend) extendRemote(ctx context.Context, n *node, h driver.Hold) (dri
 //
 // wasUnsynced is the state from before the Extend. It matters because a concurrent renewal may
 // have stored the hold while the reply was on its way.
-func (b *backend) beginReacquire(h driver.Hold, wasUnsynced bool) bool {
+func (b *Backend) beginReacquire(h driver.Hold, wasUnsynced bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
-	own := b.findLocked(h)
+	own := b.holds.find(h)
 	if own == nil || own.state == releasePending {
 		return false
 	}
 	if own.state == stored && !wasUnsynced {
 		return false // no outage explains the loss
 	}
+	if b.settings.noCarryOver && !own.degraded {
+		return false
+	}
 
-	own.state = uncertain
+	b.holds.setState(own, uncertain)
 	own.degraded = true
 	return true
 }
 
-func (b *backend) extendLocalLocked(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
+func (b *Backend) extendLocalLocked(ctx context.Context, n *node, h driver.Hold) (driver.Grant, error) {
 	now := time.Now()
 	localSince, failOpen := b.failOpen[h.Owner]
 	if !failOpen {
+		if own := b.holds.find(h); b.settings.noCarryOver && own != nil && !own.degraded {
+			return driver.Grant{}, n.breakerOpenErrorLocked("fallback.WithoutCarryOver forbids a local renewal")
+		}
 		if _, err := b.local.Extend(ctx, h); err != nil {
 			return driver.Grant{}, err
 		}
 
-		own := b.trackLocked(n, h)
+		own := b.holds.track(n, h)
 		if own.localSince.IsZero() {
-			own.state = uncertain
+			b.holds.setState(own, uncertain)
 			own.localSince = now
 			b.reportDegradedLocked(CarriedOver, n, h.Key)
 		}

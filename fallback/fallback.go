@@ -4,15 +4,19 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/usercode"
 )
 
 // Wrap returns b with a fallback to local locks. It makes no network call, so it succeeds while b
 // is down. [core.New] reports an invalid option or a nil b.
+//
+// The result is a [*Backend]. Assert that type to read the state of the breakers.
 func Wrap(b core.Backend, opts ...Option) core.Backend {
 	s := defaultSettings()
 	for _, opt := range opts {
@@ -22,52 +26,54 @@ func Wrap(b core.Backend, opts ...Option) core.Backend {
 	}
 	s.require(b != nil, "Wrap", nil, "a Backend")
 
-	f := &backend{
+	f := &Backend{
 		remote:   b,
 		local:    core.Local(),
 		settings: s,
+		guard:    usercode.Guard{Logger: cmp.Or(s.logger, slog.Default())},
 		nodes:    map[string]*node{},
-		holds:    map[string][]*hold{},
+		holds:    newHoldTable(),
 		failOpen: map[string]time.Time{},
 	}
 	f.resynced.L = &f.mu
-	if inspector, ok := b.(driver.Inspector); ok {
-		return inspectable{f, inspector}
-	}
 	return f
 }
 
-// backend serves each call remotely, from the wrapped backend, or locally, from memory.
-//
-// Every hold of this process is also held in the local backend, whichever side granted it. That
-// is why a key never has a second holder within the process.
-type backend struct {
+// Backend is a [core.Backend] with a circuit breaker for each node, and local locks for outages.
+// Create one with [Wrap]. Its methods may be called concurrently, and engines that share one
+// Backend exclude each other during an outage too.
+type Backend struct {
+	// Each call is served remotely or locally. Every hold of this process is also held in the local
+	// backend, whichever side granted it, so a key never has a second holder within the process.
 	remote   driver.Backend
 	local    driver.Backend
 	settings settings
+	guard    usercode.Guard // for every call of user code
 
+	// Each receiver has its own queue, so that a blocked one does not hold up the others.
 	engineEvents callQueue
-	userCalls    callQueue
+	degradations callQueue
+	stateChanges callQueue
+	logLines     callQueue
 
 	// mu guards the fields below, and all nodes and holds. The local backend is called under it,
 	// so that it always agrees with holds.
-	mu             sync.Mutex
-	resynced       sync.Cond // signalled when a node stops resyncing
-	closed         bool      // Close was called after the last lock operation
-	openEngines    int       // engines that subscribed to events and have not called Close
-	nodes          map[string]*node
-	holds          map[string][]*hold // by prefixed key
-	sweepScheduled bool
-	failOpen       map[string]time.Time // owners admitted by the Allow policy, and since when
-	subscribers    []func(event any)
-	missed         int // Degradations dropped since the last one that was delivered
+	mu          sync.Mutex
+	resynced    sync.Cond // signalled when a node stops resyncing
+	closed      bool      // Close was called after the last lock operation
+	openEngines int       // engines that subscribed to events and have not called Close
+	nodes       map[string]*node
+	holds       holdTable
+	failOpen    map[string]time.Time // owners admitted by the Allow policy, and since when
+	subscribers []*subscriber
+	missed      int // Degradations dropped since the last one that was delivered
 }
 
 // Name returns the name of the wrapped backend.
-func (b *backend) Name() string { return b.remote.Name() }
+func (b *Backend) Name() string { return b.remote.Name() }
 
 // Check implements [driver.Checker]. It reports an invalid option or an unusable wrapped backend.
-func (b *backend) Check() error {
+func (b *Backend) Check() error {
 	if b.settings.err != nil {
 		return b.settings.err
 	}
@@ -78,7 +84,7 @@ func (b *backend) Check() error {
 }
 
 // Node implements [driver.Sharded]. A backend that is not sharded has one node, named "".
-func (b *backend) Node(key driver.Key) string {
+func (b *Backend) Node(key driver.Key) string {
 	if sharded, ok := b.remote.(driver.Sharded); ok {
 		return sharded.Node(key)
 	}
@@ -87,7 +93,7 @@ func (b *backend) Node(key driver.Key) string {
 
 // Close implements [driver.Backend]. Once the last engine is closed, open breakers stop probing
 // until the backend is used again.
-func (b *backend) Close() error {
+func (b *Backend) Close() error {
 	b.mu.Lock()
 	b.closed = true
 	b.openEngines = max(b.openEngines-1, 0)
@@ -97,10 +103,11 @@ func (b *backend) Close() error {
 }
 
 // Watch implements [driver.Backend].
-func (b *backend) Watch(key driver.Key, wake func(turn string)) (stop func()) {
+func (b *Backend) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 	name := b.Node(key)
 	b.mu.Lock()
 	n := b.nodeLocked(name)
+	stopDrain := n.watchDrainLocked(wake)
 	b.mu.Unlock()
 
 	stopRemote := b.remote.Watch(key, wake)
@@ -113,6 +120,7 @@ func (b *backend) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 	return func() {
 		stopRemote()
 		stopLocal()
+		stopDrain()
 	}
 }
 
@@ -127,9 +135,9 @@ const (
 )
 
 // route calls remote while the key's breaker is closed, and localLocked while it is open. It
-// retries a remote call that fails until the breaker opens or retryWindow has passed. A retry has
-// the same owner, so it cannot be granted twice.
-func (b *backend) route(ctx context.Context, h driver.Hold, remote, localLocked operation) (driver.Grant, error) {
+// retries a remote call that meets an outage until the breaker opens or retryWindow has passed. A
+// retry has the same owner, so it cannot be granted twice.
+func (b *Backend) route(ctx context.Context, h driver.Hold, remote, localLocked operation) (driver.Grant, error) {
 	var uncertain error // from an earlier attempt that the server may have executed, or still may
 	start := time.Now()
 	for {
@@ -152,7 +160,7 @@ func (b *backend) route(ctx context.Context, h driver.Hold, remote, localLocked 
 		}
 
 		switch {
-		case isExcused(h, err):
+		case !driver.IsOutage(err):
 			return grant, cmp.Or(uncertain, err)
 		case n.breakerOpen():
 			// The next round is served locally.

@@ -1,6 +1,7 @@
 package fallback
 
 import (
+	"container/list"
 	"context"
 	"errors"
 	"fmt"
@@ -10,7 +11,7 @@ import (
 )
 
 // hold tracks one owner's hold from its grant until the remote backend knows that it has ended.
-// All fields are guarded by the backend's mutex.
+// All fields are guarded by the backend's mutex. Only the holdTable changes state and after.
 type hold struct {
 	driver.Hold
 	state      syncState
@@ -21,6 +22,10 @@ type hold struct {
 
 	after            driver.After // the release that the remote backend has yet to receive
 	completionStored bool         // a resync stored the completion, which the engine does not know yet
+
+	expiry   *time.Timer // drops an ended hold; nil while the hold is live
+	siblings *keyHolds
+	element  *list.Element // in siblings; nil once the hold is no longer tracked
 }
 
 // syncState says what the remote backend knows of a hold.
@@ -57,49 +62,64 @@ func (own *hold) extendTo(t time.Time) {
 }
 
 // queueReleaseLocked records that the remote backend has yet to learn of h's release.
-func (b *backend) queueReleaseLocked(n *node, h driver.Hold, after driver.After) {
-	own, now := b.trackLocked(n, h), time.Now()
+func (b *Backend) queueReleaseLocked(n *node, h driver.Hold, after driver.After) {
+	own, now := b.holds.track(n, h), time.Now()
+	after.Late = true
 	switch {
 	case after.Keep > 0:
-		own.after, own.expires = after, now.Add(after.Keep)
+		b.holds.update(own, own.state, after)
+		own.expires = now.Add(after.Keep)
 	case own.isCompleted() && now.Before(own.expires):
 		// This release rolls back an earlier attempt by the same owner. The completion stays.
 	default:
-		own.after, own.state = after, releasePending
+		b.holds.update(own, releasePending, after)
 		own.extendTo(now.Add(h.TTL))
 	}
 
 	own.Fence = h.Fence
-	own.after.Late = true
 	own.completionStored = false
-	b.scheduleSweepLocked()
+	if own.expiry == nil {
+		own.expiry = time.AfterFunc(time.Until(own.expires)+expiryMargin, func() { b.dropExpired(own) })
+	} else {
+		own.expiry.Reset(time.Until(own.expires) + expiryMargin)
+	}
 }
 
-// The values of [driver.Lost.Reason].
-const (
-	reasonTaken       = "taken"
-	reasonDeleted     = "deleted"
-	reasonForced      = "forced"
-	reasonUnavailable = "unavailable"
-)
+// expiryMargin covers a call that was in flight when a hold's expiry was computed.
+const expiryMargin = driver.TripLimit
+
+// dropExpired stops tracking an ended hold of which nothing can be left in the remote backend.
+func (b *Backend) dropExpired(own *hold) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if own.element == nil || !own.hasEnded() {
+		return
+	}
+
+	if remaining := time.Until(own.expires) + expiryMargin; remaining > 0 {
+		own.expiry.Reset(remaining) // a late renewal has moved the expiry
+		return
+	}
+	b.holds.remove(own)
+}
 
 // loseLocked ends a hold that the remote backend has lost or refuses. The engine is notified
 // before the key becomes free in this process.
-func (b *backend) loseLocked(h driver.Hold, err error) {
-	own := b.findLocked(h)
+func (b *Backend) loseLocked(h driver.Hold, err error) {
+	own := b.holds.find(h)
 	if own == nil || own.hasEnded() {
 		return
 	}
 
-	reason := reasonTaken
+	reason := driver.ReasonTaken
 	switch {
 	case errors.Is(err, driver.ErrGone):
-		reason = reasonDeleted
+		reason = driver.ReasonDeleted
 	case !errors.Is(err, driver.ErrLost):
-		reason = reasonUnavailable
+		reason = driver.ReasonUnavailable
 		err = fmt.Errorf("%w: the backend has recovered and refuses the lease: %w", driver.ErrLost, err)
 	}
-	if reason != reasonUnavailable && own.state != stored {
+	if reason == driver.ReasonTaken && own.state != stored {
 		own.node.takenElsewhere++
 		b.reportDegradedLocked(TakenElsewhere, own.node, h.Key)
 	}
@@ -113,7 +133,19 @@ func (b *backend) loseLocked(h driver.Hold, err error) {
 }
 
 // freeLocked stops tracking a hold and frees its key in this process.
-func (b *backend) freeLocked(own *hold) {
+func (b *Backend) freeLocked(own *hold) {
 	_, _ = b.local.Release(context.Background(), own.Hold, driver.After{})
 	b.removeLocked(own)
+}
+
+// removeLocked stops tracking a hold, and drops the local copy of its completion. own may be nil.
+func (b *Backend) removeLocked(own *hold) {
+	if own == nil {
+		return
+	}
+
+	b.holds.remove(own)
+	if !b.holds.isOccupied(own.Key) {
+		_ = b.local.(driver.Inspector).ForceRelease(context.Background(), own.Key)
+	}
 }

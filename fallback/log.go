@@ -41,9 +41,10 @@ func (n *node) logLocked(level slog.Level, msg string, args ...any) {
 	n.lastLog, n.localGrants = time.Now(), 0
 
 	b := n.backend
-	b.userCalls.add(func() {
-		b.logger().With("backend", b.Name(), "node", n.name).Log(context.Background(), level, "latchkit: "+msg, args...)
+	b.logLines.add(func() {
+		b.guard.Call("logger", func() {
+			logger := cmp.Or(b.settings.logger, slog.Default()).With("backend", b.Name(), "node", n.name)
+			logger.Log(context.Background(), level, "latchkit: "+msg, args...)
+		})
 	})
 }
-
-func (b *backend) logger() *slog.Logger { return cmp.Or(b.settings.logger, slog.Default()) }

@@ -20,6 +20,14 @@ const (
 	Allow
 )
 
+// String returns "local" or "allow".
+func (p Policy) String() string {
+	if p == Allow {
+		return "allow"
+	}
+	return "local"
+}
+
 // Option configures [Wrap]. An invalid value makes core.New return core.ErrInvalidOption.
 type Option func(*settings)
 
@@ -27,6 +35,8 @@ type settings struct {
 	policy       Policy
 	breaker      gobreaker.Settings
 	maxLocalHold time.Duration
+	drain        time.Duration
+	noCarryOver  bool
 	onDegraded   func(Degradation)
 	logger       *slog.Logger
 	err          error // from the first invalid option
@@ -37,9 +47,11 @@ func defaultSettings() settings {
 		Interval:     10 * time.Second,
 		BucketPeriod: time.Second,
 		Timeout:      2 * time.Second,
-		ReadyToTrip:  func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= 3 },
+		ReadyToTrip:  defaultReadyToTrip,
 	}}
 }
+
+func defaultReadyToTrip(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= 3 }
 
 // require records an error unless valid is true.
 func (s *settings) require(valid bool, option string, value any, rule string) {
@@ -60,12 +72,19 @@ func WithPolicy(p Policy) Option {
 // failures in a row within 10 s, and probes the node every 2 s. Fields that are zero get
 // gobreaker's defaults instead. All failures within 100 ms count as one.
 //
-// OnStateChange receives Name followed by the node's name. Its calls come in order, from a
-// goroutine that holds no lock, so it may use the locks. The other functions run under a mutex and
-// must not use them.
+// IsExcluded and then IsSuccessful see only the errors that are evidence of an outage, never nil.
+// An error that either one accepts goes to the caller. An excluded probe leaves the breaker open
+// until the next one. OnStateChange receives Name followed by the node's name, and its calls come
+// in order.
+//
+// None of the functions runs under a mutex, and a panic in one is recovered and logged. All but
+// OnStateChange may be called concurrently, and delay the lock operation that failed.
 func WithBreaker(st gobreaker.Settings) Option {
 	if st.Timeout <= 0 {
 		st.Timeout = time.Minute // gobreaker's default
+	}
+	if st.ReadyToTrip == nil {
+		st.ReadyToTrip = func(c gobreaker.Counts) bool { return c.ConsecutiveFailures > 5 } // gobreaker's default
 	}
 	return func(s *settings) { s.breaker = st }
 }
@@ -80,9 +99,26 @@ func WithMaxLocalHold(d time.Duration) Option {
 	}
 }
 
+// WithDrain delays the first local grants until d after a breaker has opened. Until then Acquire
+// waits if it may, and otherwise returns core.ErrUnavailable. It has no effect with [Allow].
+//
+// If d is the longest TTL in use and all processes use [WithoutCarryOver], every lease that the
+// backend granted before the outage has ended by then. The default is 0.
+func WithDrain(d time.Duration) Option {
+	return func(s *settings) {
+		s.require(d >= 0, "WithDrain", d, "0 or more")
+		s.drain = d
+	}
+}
+
+// WithoutCarryOver lets a lease that the backend granted end at its deadline if the backend cannot
+// renew it. By default such a lease is renewed locally and becomes degraded.
+func WithoutCarryOver() Option { return func(s *settings) { s.noCarryOver = true } }
+
 // WithOnDegraded calls fn for every lease that is held without the backend. The calls come in
 // order, from a goroutine that holds no lock, so fn may use the locks. A slow call delays later
-// ones. At most 1,024 wait, and [Degradation.Missed] counts those that were dropped.
+// ones. At most 1,024 wait, and [Degradation.Missed] counts those that were dropped. A panic in fn
+// is recovered and logged.
 func WithOnDegraded(fn func(Degradation)) Option { return func(s *settings) { s.onDegraded = fn } }
 
 // WithLogger sets the logger for outages and recoveries. The default is [slog.Default].

@@ -60,7 +60,7 @@ func (n *node) tryRecover() {
 	n.resyncing = false
 	b.resynced.Broadcast()
 
-	inUse := !b.closed || b.openEngines > 0 || b.hasLiveHoldsLocked()
+	inUse := !b.closed || b.openEngines > 0 || b.holds.live > 0
 	n.probing = n.breakerOpen() && inUse
 	if n.probing {
 		n.logOngoingOutageLocked()
@@ -87,14 +87,12 @@ func (n *node) probe(prefix string) error {
 
 		_, err := b.remote.Acquire(ctx, h)
 		switch {
-		case isSlotMigrating(err):
-			continue
 		case errors.Is(err, driver.ErrInvalidOption) && h.TTL > core.MinTTL:
 			// A RedLock rejects a TTL above its maximum without calling a node. Shorten it in small
 			// steps, because the RedLock derives its node timeout from the TTL.
 			h.TTL -= h.TTL / 16
 			continue
-		case errors.Is(err, driver.ErrUnavailable) && !isExcused(h, err), errors.Is(err, driver.ErrClosed):
+		case n.staysOpenAfter(h, err):
 			return err
 		}
 
@@ -104,12 +102,36 @@ func (n *node) probe(prefix string) error {
 	return nil // all its keys have moved to other nodes
 }
 
+// staysOpenAfter reports whether a probe for h that returned err leaves the breaker open.
+//
+// Local locks need evidence of an outage, so errors that are none close the breaker. It takes two
+// in a row, because a single one can occur in the middle of an outage, for example in a failover.
+func (n *node) staysOpenAfter(h driver.Hold, err error) bool {
+	secondInARow := n.lastProbeInconclusive
+	n.lastProbeInconclusive = false
+
+	var quarantine *driver.QuarantineError
+	if !errors.Is(err, driver.ErrUnavailable) || errors.As(err, &quarantine) {
+		return errors.Is(err, driver.ErrClosed) // everything else is a reply
+	}
+
+	switch n.backend.classify(h, err) {
+	case acceptedByUser:
+		return false
+	case inconclusive:
+		n.lastProbeInconclusive = !secondInARow
+		return !secondInARow
+	default:
+		return true
+	}
+}
+
 // resync writes this process's holds and pending releases to a node that has recovered.
 func (n *node) resync() error {
 	b := n.backend
 	b.mu.Lock()
 	n.takenElsewhere, n.resyncing = 0, true
-	keys := slices.Collect(maps.Keys(b.holds))
+	keys := slices.Collect(maps.Keys(b.holds.byKey))
 	b.mu.Unlock()
 
 	batchSize := resyncBatch
@@ -135,13 +157,13 @@ func (n *node) resync() error {
 func (n *node) resyncKey(key string) error {
 	for _, own := range n.unsyncedHolds(key) {
 		err := n.resyncHold(&own)
-		if isExcused(driver.Hold{}, err) {
-			// One key is no reason to keep all the others waiting.
-			n.resyncKeyLater(key, resyncRetryDelay)
-			return nil
+		if driver.IsOutage(err) {
+			return err
 		}
 		if errors.Is(err, driver.ErrUnavailable) {
-			return err
+			// One key, such as one in a migrating slot, is no reason to keep the breaker open.
+			n.resyncKeyLater(key, resyncRetryDelay)
+			return nil
 		}
 	}
 	return nil
@@ -155,12 +177,12 @@ func (n *node) unsyncedHolds(key string) []hold {
 	defer b.mu.Unlock()
 
 	var ended, live []hold
-	for _, own := range b.holds[key] {
+	for own := range b.holds.of(key) {
 		if own.node != n {
 			continue
 		}
 		if own.state == stored && n.breakerOpen() {
-			own.state = uncertain // the node may have lost its data in the outage
+			b.holds.setState(own, uncertain) // the node may have lost its data in the outage
 		}
 
 		switch {
@@ -179,6 +201,7 @@ func (n *node) unsyncedHolds(key string) []hold {
 func (n *node) resyncHold(own *hold) error {
 	b, ctx := n.backend, context.Background()
 	remaining := max(time.Until(own.expires), time.Millisecond)
+	own.Replicas = 0 // all other calls are waiting
 
 	if own.hasEnded() {
 		own.after.Keep = min(own.after.Keep, remaining)
@@ -189,7 +212,7 @@ func (n *node) resyncHold(own *hold) error {
 		return err
 	}
 
-	own.TTL, own.Replicas = remaining, 0
+	own.TTL = remaining
 	_, err := b.extendRemote(ctx, n, own.Hold)
 	if isPermanentRefusal(err) {
 		// Other processes can take the key from now on, so the lease cannot continue.

@@ -250,3 +250,25 @@ func TestRedis_ClusterMasterDies(t *testing.T) {
 		release(t, lease)
 	}
 }
+
+func TestRedLock_MajorityFails(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]func(*redistest.Server){"killed": (*redistest.Server).Kill, "hung": (*redistest.Server).Pause} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			servers := redistest.StartN(t, 3)
+			locks := engine(t, fallback.Wrap(core.RedLock([]redis.UniversalClient{servers[0].Client(), servers[1].Client(), servers[2].Client()})))
+			release(t, acquire(t, locks, "before", core.WithWait(10*time.Second)))
+
+			fail(servers[0])
+			fail(servers[1])
+			start := time.Now()
+			lease := acquire(t, locks, "k", core.WithWait(20*time.Second))
+			t.Logf("served after %v", time.Since(start))
+			if !lease.Degraded() {
+				t.Error("not degraded")
+			}
+			release(t, lease)
+		})
+	}
+}

@@ -1,8 +1,10 @@
 package fallback
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -11,6 +13,8 @@ import (
 const (
 	// bestEffortTimeout is how long Release waits for a node whose breaker is open.
 	bestEffortTimeout = 50 * time.Millisecond
+	// resyncReleaseTimeout is how long Release waits for a node that is resyncing.
+	resyncReleaseTimeout = driver.TripLimit - 100*time.Millisecond
 	// largeResult is the size above which even a healthy server may be too slow to accept a result.
 	largeResult = 64 << 10
 )
@@ -35,16 +39,46 @@ func (r *release) completes() bool { return r.after.Keep > 0 }
 
 // Release implements [driver.Backend]. It returns [driver.ErrLater] for a completion that cannot
 // be stored yet, and the engine repeats the call until it can.
-func (b *backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	// Release waits for a resync, however long that takes. Otherwise it would not learn that another
-	// process has its key, and would leave the key locked if this process exits.
-	n := b.lockSyncedNode(h.Key)
-	return b.releaseAndUnlock(ctx, &release{node: n, hold: h, after: after, isRetry: after.Late, breakerOpen: n.breakerOpen()})
+func (b *Backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
+	n := b.lockNode(h.Key)
+	r := release{node: n, hold: h, after: after, isRetry: after.Late, breakerOpen: n.breakerOpen()}
+	if n.resyncing {
+		b.mu.Unlock()
+		return b.releaseDuringResync(ctx, r)
+	}
+	return b.releaseAndUnlock(ctx, &r)
+}
+
+var errReleaseTimeout = fmt.Errorf("%w: the backend is recovering and did not confirm the release in time", driver.ErrInconclusive)
+
+// releaseDuringResync resyncs r's key ahead of the others and then releases it, because the whole
+// resync may take longer than a Release is allowed to. A merely local release would not learn that
+// another process has taken the key, and would leave the key locked if this process exits.
+func (b *Backend) releaseDuringResync(ctx context.Context, r release) (others bool, err error) {
+	r.after.Result = bytes.Clone(r.after.Result) // the goroutine may outlive this call
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		synced := r.node.resyncKey(r.hold.Key.String()) == nil
+
+		b.mu.Lock()
+		recovering := synced && r.node.resyncing
+		r.breakerOpen = r.node.breakerOpen() && !recovering
+		r.othersWait, r.err = b.releaseAndUnlock(context.WithoutCancel(ctx), &r)
+	}()
+
+	select {
+	case <-done:
+		return r.othersWait, r.err
+	case <-time.After(resyncReleaseTimeout):
+		return false, errReleaseTimeout
+	}
 }
 
 // releaseAndUnlock does the local half of r, unlocks b.mu, and does the remote half.
-func (b *backend) releaseAndUnlock(ctx context.Context, r *release) (others bool, err error) {
-	own := b.findLocked(r.hold)
+func (b *Backend) releaseAndUnlock(ctx context.Context, r *release) (others bool, err error) {
+	own := b.holds.find(r.hold)
 	storedByResync := own != nil && own.completionStored
 	if r.isRetry && storedByResync && !r.breakerOpen {
 		b.removeLocked(own)
@@ -80,13 +114,13 @@ func (r *release) mustRepeat() bool {
 
 	// The first refusal of a local hold's completion is not final. The key's remote holder may be
 	// an abandoned attempt that is being rolled back.
-	refusedOnce := r.localOnly && !r.isRetry && r.err != nil
+	refusedOnce := r.localOnly && !r.isRetry && !isReleased(r.err)
 	return r.breakerOpen || refusedOnce
 }
 
 // releaseLocalLocked ends the hold in this process, and queues what the remote backend must learn.
 // own is nil if the hold is not tracked.
-func (b *backend) releaseLocalLocked(ctx context.Context, r *release, own *hold) {
+func (b *Backend) releaseLocalLocked(ctx context.Context, r *release, own *hold) {
 	_, failOpen := b.failOpen[r.hold.Owner]
 	delete(b.failOpen, r.hold.Owner)
 	r.localOnly = failOpen || own != nil && own.state == localOnly
@@ -108,7 +142,7 @@ func (b *backend) releaseLocalLocked(ctx context.Context, r *release, own *hold)
 
 // releaseBestEffort sends r to a node whose breaker is open, and waits briefly. A server that is
 // out of memory still deletes keys, and this process may exit before the node recovers.
-func (b *backend) releaseBestEffort(ctx context.Context, r *release) {
+func (b *Backend) releaseBestEffort(ctx context.Context, r *release) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -123,21 +157,23 @@ func (b *backend) releaseBestEffort(ctx context.Context, r *release) {
 
 // releaseRemote releases h in the remote backend. byResync is set if the engine does not know of
 // this call and will repeat a completion itself.
-func (b *backend) releaseRemote(ctx context.Context, n *node, h driver.Hold, after driver.After, byResync bool) (others bool, err error) {
+func (b *Backend) releaseRemote(ctx context.Context, n *node, h driver.Hold, after driver.After, byResync bool) (others bool, err error) {
 	sent := time.Now()
 	others, err = b.remote.Release(ctx, h, after)
-
-	b.mu.Lock()
-	defer b.mu.Unlock()
 	if errors.Is(err, driver.ErrUnavailable) {
+		if after.Keep == 0 {
+			h.Replicas = 0 // only a completion waits for replicas
+		}
 		if len(after.Result) <= largeResult {
-			n.sampleLocked(sent, driver.Hold{}, err) // a release does not wait for replicas
+			err = n.recordFailure(sent, h, err)
 		}
 		return others, err
 	}
 
-	own := b.findLocked(h)
-	completionStored := err == nil && after.Keep > 0
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	own := b.holds.find(h)
+	completionStored := after.Keep > 0 && isReleased(err)
 	switch {
 	case own != nil && completionStored && byResync:
 		own.completionStored = true
@@ -149,9 +185,12 @@ func (b *backend) releaseRemote(ctx context.Context, n *node, h driver.Hold, aft
 	return others, err
 }
 
+// isReleased reports whether a Release that returned err has taken effect.
+func isReleased(err error) bool { return err == nil || errors.Is(err, driver.ErrResultDropped) }
+
 // rollBackLocked releases a remote grant that cannot be used. It does so after a delay, because
 // the release wakes the waiters, which would otherwise retry in a tight loop.
-func (b *backend) rollBackLocked(n *node, h driver.Hold) {
+func (b *Backend) rollBackLocked(n *node, h driver.Hold) {
 	h.Turn = "" // the owner keeps its place in the wait queue
 	b.queueReleaseLocked(n, h, driver.After{})
 	n.resyncKeyLater(h.Key.String(), retryDelay)

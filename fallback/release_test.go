@@ -1,6 +1,7 @@
 package fallback_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"runtime"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
 )
 
@@ -94,5 +96,78 @@ func TestRelease_DuringResyncReportsLoss(t *testing.T) {
 			})
 		}
 		all.Wait()
+	})
+}
+
+func TestRelease_DoesNotWaitForWholeResync(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		s := newStore()
+		locks, elsewhere := engine(t, fallback.Wrap(s), core.WithTTL(time.Hour)), engine(t, s.memory)
+		open(t, s, locks, down)
+		for i := range 4100 { // five batches of a second each
+			acquire(t, locks, fmt.Sprint(i))
+		}
+		released, completed, stuck := acquire(t, locks, "released"), acquire(t, locks, "completed"), acquire(t, locks, "stuck")
+		s.set("", slow)
+		wantState(t, locks, "", "half-open")
+		time.Sleep(2*slowReply + time.Millisecond) // the probe
+
+		var calls sync.WaitGroup
+		within2s := func(want error, call func(context.Context) error) {
+			calls.Go(func() {
+				start := time.Now()
+				if err := call(t.Context()); !errors.Is(err, want) || time.Since(start) > driver.TripLimit {
+					t.Errorf("after %v: %v, want %v", time.Since(start), err, want)
+				}
+			})
+		}
+		within2s(nil, released.Release)
+		within2s(nil, func(ctx context.Context) error { return completed.ReleaseAfter(ctx, time.Hour) })
+		calls.Wait()
+
+		release(t, acquire(t, elsewhere, "released"))
+		if info, err := elsewhere.Inspect(t.Context(), "completed"); err != nil || !info.Completed {
+			t.Errorf("the completion is not stored: %+v, %v", info, err)
+		}
+
+		s.set("", hung)
+		within2s(core.ErrUnavailable, stuck.Release)
+		calls.Wait()
+	})
+}
+
+// dropsResults is a store that stores completions without their results.
+type dropsResults struct{ *store }
+
+func (d dropsResults) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+	hasResult := after.Result != nil
+	after.Result = nil
+	others, err := d.store.Release(ctx, h, after)
+	if err == nil && hasResult {
+		err = driver.ErrResultDropped
+	}
+	return others, err
+}
+
+func TestRelease_PassesOnDroppedResult(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := newCluster()
+		b := fallback.Wrap(struct {
+			dropsResults
+			driver.Sharded
+		}{dropsResults{c.store}, c})
+		h := driver.Hold{Key: driver.Key{Name: "a1"}, Owner: driver.NewOwner(), TTL: time.Minute}
+		c.set("a", down)
+		if _, err := b.Acquire(t.Context(), h); err != nil {
+			t.Fatal(err)
+		}
+		defer b.Close()
+
+		c.mu.Lock()
+		c.sharded = func(string) string { return "b" }
+		c.mu.Unlock()
+		if _, err := b.Release(t.Context(), h, driver.After{Keep: time.Minute, Result: []byte("result")}); !errors.Is(err, driver.ErrResultDropped) {
+			t.Errorf("got %v", err)
+		}
 	})
 }

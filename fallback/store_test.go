@@ -81,7 +81,7 @@ func reach[T any](s *store, key driver.Key, takes bool, do func(memory core.Back
 	case f == down, f == full && takes:
 		return reply, fmt.Errorf("%w: fault %d", driver.ErrUnsent, f)
 	case f == migrating:
-		return reply, fmt.Errorf("%w: TRYAGAIN Multiple keys request during rehashing of slot", driver.ErrUnsent)
+		return reply, driver.Inconclusive(fmt.Errorf("%w: the slot is migrating", driver.ErrUnsent))
 	case f == quarantined && takes:
 		return reply, &driver.QuarantineError{RetryAfter: time.Minute}
 	case f == denied:

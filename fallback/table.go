@@ -1,92 +1,155 @@
 package fallback
 
 import (
-	"context"
-	"slices"
+	"container/list"
+	"iter"
+	"maps"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// findLocked returns the record of h, or nil.
-func (b *backend) findLocked(h driver.Hold) *hold {
-	for _, own := range b.holds[h.Key.String()] {
-		if own.Owner == h.Owner {
-			return own
-		}
-	}
-	return nil
+// holdTable indexes the tracked holds by key and by owner. It keeps counts of their states, so
+// that no call has to look at the other holders of its key.
+type holdTable struct {
+	byKey   map[string]*keyHolds // by prefixed key
+	byOwner map[holdID]*hold
+	live    int // holds that have not ended
+	peak    int // the largest size of byOwner since it was allocated
 }
 
-// trackLocked returns the record of h, which it creates if needed, and assigns it to n.
-func (b *backend) trackLocked(n *node, h driver.Hold) *hold {
-	own := b.findLocked(h)
-	if own == nil {
-		own = &hold{Hold: h, expires: time.Now().Add(h.TTL)}
-		b.holds[h.Key.String()] = append(b.holds[h.Key.String()], own)
+type holdID struct{ key, owner string }
+
+// keyHolds is the holds of one key. It is never empty.
+type keyHolds struct {
+	name      string
+	holds     list.List // of *hold; those that joined an exported hold come first
+	unsynced  int       // holds that the remote backend may not know everything about
+	occupying int       // holds that are live or completed, and so have a copy in the local backend
+}
+
+func newHoldTable() holdTable {
+	return holdTable{byKey: map[string]*keyHolds{}, byOwner: map[holdID]*hold{}}
+}
+
+// find returns the record of h, or nil.
+func (t *holdTable) find(h driver.Hold) *hold { return t.byOwner[holdID{h.Key.String(), h.Owner}] }
+
+// track returns the record of h, which it creates if needed, and assigns it to n.
+func (t *holdTable) track(n *node, h driver.Hold) *hold {
+	name := h.Key.String()
+	if own := t.byOwner[holdID{name, h.Owner}]; own != nil {
+		own.node = n
+		return own
 	}
-	own.node = n
+
+	key := t.byKey[name]
+	if key == nil {
+		key = &keyHolds{name: name}
+		t.byKey[name] = key
+	}
+
+	own := &hold{Hold: h, node: n, expires: time.Now().Add(h.TTL), siblings: key}
+	if h.Join != "" {
+		own.element = key.holds.PushFront(own)
+	} else {
+		own.element = key.holds.PushBack(own)
+	}
+	t.byOwner[holdID{key.name, h.Owner}] = own
+	t.peak = max(t.peak, len(t.byOwner))
+	t.count(own, 1)
 	return own
 }
 
-// localParticipantLocked returns an owner in this process that is, or has joined, the exported one.
-func (b *backend) localParticipantLocked(key driver.Key, exported string) string {
-	for _, own := range b.holds[key.String()] {
-		if !own.hasEnded() && (own.Owner == exported || own.Join == exported) {
+// update changes the fields of a tracked hold on which the counts depend.
+func (t *holdTable) update(own *hold, state syncState, after driver.After) {
+	t.count(own, -1)
+	own.state, own.after = state, after
+	t.count(own, 1)
+}
+
+func (t *holdTable) setState(own *hold, state syncState) { t.update(own, state, own.after) }
+
+func (t *holdTable) count(own *hold, delta int) {
+	if !own.hasEnded() {
+		t.live += delta
+	}
+	if !own.isSynced() {
+		own.siblings.unsynced += delta
+	}
+	if own.isCompleted() || !own.hasEnded() {
+		own.siblings.occupying += delta
+	}
+}
+
+// remove stops tracking own. It does nothing if own was removed before.
+func (t *holdTable) remove(own *hold) {
+	if own.element == nil {
+		return
+	}
+	if own.expiry != nil {
+		own.expiry.Stop()
+	}
+
+	key := own.siblings
+	t.count(own, -1)
+	key.holds.Remove(own.element)
+	own.element = nil
+	delete(t.byOwner, holdID{key.name, own.Owner})
+	if key.holds.Len() == 0 {
+		delete(t.byKey, key.name)
+	}
+	t.shrink()
+}
+
+// shrink reallocates the maps when they have become mostly empty, because Go maps keep their size.
+// The removals since the peak pay for the copy.
+func (t *holdTable) shrink() {
+	const minPeak = 256
+	if t.peak < minPeak || len(t.byOwner) > t.peak/4 {
+		return
+	}
+	t.byKey, t.byOwner = maps.Collect(maps.All(t.byKey)), maps.Collect(maps.All(t.byOwner))
+	t.peak = len(t.byOwner)
+}
+
+// of returns the holds of a prefixed key.
+func (t *holdTable) of(key string) iter.Seq[*hold] {
+	return func(yield func(*hold) bool) {
+		holds := t.byKey[key]
+		if holds == nil {
+			return
+		}
+		for e := holds.holds.Front(); e != nil && yield(e.Value.(*hold)); e = e.Next() {
+		}
+	}
+}
+
+// hasUnsynced reports whether the remote backend may not know everything about key's holds.
+func (t *holdTable) hasUnsynced(key driver.Key) bool {
+	holds := t.byKey[key.String()]
+	return holds != nil && holds.unsynced > 0
+}
+
+// isOccupied reports whether key has a live or completed hold.
+func (t *holdTable) isOccupied(key driver.Key) bool {
+	holds := t.byKey[key.String()]
+	return holds != nil && holds.occupying > 0
+}
+
+// participant returns a live owner that is the exported one or has joined it, or "" if there is none.
+func (t *holdTable) participant(key driver.Key, exported string) string {
+	if own := t.byOwner[holdID{key.String(), exported}]; own != nil && !own.hasEnded() {
+		return exported
+	}
+
+	for own := range t.of(key.String()) {
+		if own.Join == "" {
+			break // no joined holds follow
+		}
+		if own.Join == exported && !own.hasEnded() {
 			return own.Owner
 		}
 	}
 	return ""
-}
-
-// hasLiveHoldsLocked reports whether any engine still holds a lock.
-func (b *backend) hasLiveHoldsLocked() bool {
-	for _, holds := range b.holds {
-		if slices.ContainsFunc(holds, func(own *hold) bool { return !own.hasEnded() }) {
-			return true
-		}
-	}
-	return false
-}
-
-// removeLocked stops tracking a hold, and drops the local copy of its completion.
-func (b *backend) removeLocked(own *hold) {
-	if own == nil {
-		return
-	}
-	left := slices.DeleteFunc(b.holds[own.Key.String()], func(o *hold) bool { return o == own })
-	if b.holds[own.Key.String()] = left; len(left) == 0 {
-		delete(b.holds, own.Key.String())
-	}
-	if !slices.ContainsFunc(left, func(o *hold) bool { return o.isCompleted() || o.state != releasePending }) {
-		_ = b.local.(driver.Inspector).ForceRelease(context.Background(), own.Key)
-	}
-}
-
-const sweepInterval = 2 * time.Second
-
-// sweep drops the pending releases of holds that have expired.
-func (b *backend) sweep() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-
-	left, now := map[string][]*hold{}, time.Now() // a new map, because maps do not shrink
-	b.sweepScheduled = false
-	for key, holds := range b.holds {
-		holds = slices.DeleteFunc(holds, func(own *hold) bool { return own.hasEnded() && now.Sub(own.expires) > sweepInterval })
-		if len(holds) > 0 {
-			left[key] = holds
-		}
-		if slices.ContainsFunc(holds, (*hold).hasEnded) {
-			b.scheduleSweepLocked()
-		}
-	}
-	b.holds = left
-}
-
-func (b *backend) scheduleSweepLocked() {
-	if !b.sweepScheduled {
-		b.sweepScheduled = true
-		time.AfterFunc(sweepInterval, b.sweep)
-	}
 }
