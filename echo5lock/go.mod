@@ -2,13 +2,13 @@ module github.com/latchkit/latchkit/echo5lock
 
 go 1.25.0
 
-// For work in this repository only; who imports the module gets the release named below.
+// This applies only inside the repository. Users get the version that is required below.
 replace github.com/latchkit/latchkit => ../
 
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.1.0
+	github.com/latchkit/latchkit v0.0.0-20261225201150-48eb7b77786d
 )
 
 require (
