@@ -18,14 +18,14 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-func TestLeadEndsWithTheWork(t *testing.T) {
+func TestLead_ReturnsWhenTheWorkIsDone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := core.Local()
 		one, two := newLocks(t, b), newLocks(t, b)
 		var running, runs atomic.Int64
 		work := func(ctx context.Context) error {
 			if running.Add(1) != 1 {
-				t.Error("two lead at once")
+				t.Error("two leaders at once")
 			}
 			defer running.Add(-1)
 			runs.Add(1)
@@ -50,7 +50,7 @@ func TestLeadEndsWithTheWork(t *testing.T) {
 	})
 }
 
-func TestLeadStandsByAfterAnError(t *testing.T) {
+func TestLead_BacksOffAfterAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := core.Local()
 		one, two := newLocks(t, b), newLocks(t, b)
@@ -67,7 +67,7 @@ func TestLeadStandsByAfterAnError(t *testing.T) {
 			return broken
 		})
 		wantErr(t, err, context.DeadlineExceeded, broken)
-		// Pauses of 0.5 to 1 s at first, of 30 to 60 s at last.
+		// The backoff starts at 0.5 to 1 s and grows to 30 to 60 s.
 		if len(runs) < 10 || len(runs) > 26 {
 			t.Errorf("%d runs in 10 min of failing: %v", len(runs), runs)
 		}
@@ -77,7 +77,7 @@ func TestLeadStandsByAfterAnError(t *testing.T) {
 	})
 }
 
-func TestLeadAfterALoss(t *testing.T) {
+func TestLead_RunsAgainAfterALoss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := core.Local()
 		locks, operator := newLocks(t, b, core.WithTTL(time.Second)), newLocks(t, b)
@@ -98,8 +98,8 @@ func TestLeadAfterALoss(t *testing.T) {
 	})
 }
 
-// The key was taken away, and only the release has found out: another may have led meanwhile.
-func TestLeadAfterALossThatTheReleaseFinds(t *testing.T) {
+// Another process may have led since the key was force-released, so the run does not count.
+func TestLead_RunsAgainAfterALossFoundAtRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store, runs := core.Local(), 0
 		began := time.Now()
@@ -115,7 +115,7 @@ func TestLeadAfterALossThatTheReleaseFinds(t *testing.T) {
 	})
 }
 
-func TestLeadGivesUpWhereWaitingWouldNotHelp(t *testing.T) {
+func TestLead_PermanentErrors(t *testing.T) {
 	locks := newLocks(t, core.Local())
 	never := func(context.Context) error { t.Error("fn ran"); return nil }
 	wantErr(t, core.Lead(t.Context(), locks, "", never), core.ErrInvalidKey)
@@ -128,7 +128,7 @@ func TestLeadGivesUpWhereWaitingWouldNotHelp(t *testing.T) {
 	func() {
 		defer func() {
 			if recover() != "boom" {
-				t.Error("the panic did not pass")
+				t.Error("the panic was swallowed")
 			}
 		}()
 		_ = core.Lead(t.Context(), locks, "k", func(context.Context) error { panic("boom") })
@@ -136,12 +136,12 @@ func TestLeadGivesUpWhereWaitingWouldNotHelp(t *testing.T) {
 	release(t, acquire(t, locks, "k"))
 }
 
-func TestLeadSurvivesALongOutage(t *testing.T) {
+func TestLead_LongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		away := time.Now().Add(20 * time.Minute)
+		recovery := time.Now().Add(20 * time.Minute)
 		var tries atomic.Int64
 		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
-			if !time.Now().Before(away) {
+			if !time.Now().Before(recovery) {
 				return nil
 			}
 			if call == "acquire" {
@@ -150,8 +150,8 @@ func TestLeadSurvivesALongOutage(t *testing.T) {
 			return core.ErrUnavailable
 		}}, core.WithTTL(10*time.Second))
 		err := core.Lead(t.Context(), locks, "job", func(context.Context) error {
-			if late := time.Since(away); late < 0 || late > 11*time.Second {
-				t.Errorf("led %v after the backend was back", late)
+			if late := time.Since(recovery); late < 0 || late > 11*time.Second {
+				t.Errorf("led %v after the backend recovered", late)
 			}
 			return nil
 		})
@@ -164,20 +164,20 @@ func TestLeadSurvivesALongOutage(t *testing.T) {
 	})
 }
 
-// Redis hangs, or is gone, for longer than the TTL.
-func TestLeaderEndsByItsDeadlineAndOneLeadsAgain(t *testing.T) {
-	for name, c := range map[string]struct{ away, back func(*redistest.Server) }{
+// The leader must step down by its deadline, and one process must lead after the recovery.
+func TestLead_OutageLongerThanTheTTL(t *testing.T) {
+	for name, c := range map[string]struct{ fail, restore func(*redistest.Server) }{
 		"hangs": {(*redistest.Server).Pause, (*redistest.Server).Resume},
 		"gone":  {(*redistest.Server).Kill, (*redistest.Server).Restart},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // it mostly waits
-			leadsAgain(t, redistest.Start(t), c.away, c.back)
+			testLeadThroughOutage(t, redistest.Start(t), c.fail, c.restore)
 		})
 	}
 }
 
-func leadsAgain(t *testing.T, server *redistest.Server, away, back func(*redistest.Server)) {
+func testLeadThroughOutage(t *testing.T, server *redistest.Server, fail, restore func(*redistest.Server)) {
 	const ttl = time.Second
 	var leading atomic.Int64
 	led := make(chan string, 64)
@@ -188,7 +188,7 @@ func leadsAgain(t *testing.T, server *redistest.Server, away, back func(*rediste
 		go func() {
 			done <- core.Lead(ctx, locks, "job", func(ctx context.Context) error {
 				if leading.Add(1) != 1 {
-					t.Error("two lead at once")
+					t.Error("two leaders at once")
 				}
 				defer leading.Add(-1)
 				led <- name
@@ -202,14 +202,14 @@ func leadsAgain(t *testing.T, server *redistest.Server, away, back func(*rediste
 		}()
 	}
 	<-led
-	away(server)
-	eventually(t, ttl+2*time.Second, "the leader stands down", func() bool { return leading.Load() == 0 })
+	fail(server)
+	eventually(t, ttl+2*time.Second, "the leader steps down", func() bool { return leading.Load() == 0 })
 	time.Sleep(2 * ttl)
-	back(server)
+	restore(server)
 	select {
 	case <-led:
 	case <-time.After(ttl + 10*time.Second):
-		t.Fatal("nobody leads after the return of Redis")
+		t.Fatal("nobody leads after Redis has recovered")
 	}
 	cancel()
 	for range 2 {
@@ -217,13 +217,12 @@ func leadsAgain(t *testing.T, server *redistest.Server, away, back func(*rediste
 	}
 }
 
-// The leader's process is killed.
-func TestStandbyTakesOverFromAKilledProcess(t *testing.T) {
+func TestLead_LeaderIsKilled(t *testing.T) {
 	server := redistest.Start(t)
 	const ttl = time.Second
 	rdb := server.Client()
 	locks := newLocks(t, core.Redis(rdb), core.WithTTL(ttl))
-	leader := exec.Command(os.Args[0], "-test.run=^TestChildLeads$", "-test.v")
+	leader := exec.Command(os.Args[0], "-test.run=^TestLead_ChildProcess$", "-test.v")
 	leader.Env = append(os.Environ(), "LATCHKIT_LEADS="+server.Addr()+" "+ttl.String())
 	if err := leader.Start(); err != nil {
 		t.Fatal(err)
@@ -275,8 +274,8 @@ func TestStandbyTakesOverFromAKilledProcess(t *testing.T) {
 	}
 }
 
-// TestChildLeads is the process that is killed; by itself it has nothing to do.
-func TestChildLeads(t *testing.T) {
+// TestLead_ChildProcess is the process that is killed; in a normal test run it does nothing.
+func TestLead_ChildProcess(t *testing.T) {
 	args := strings.Fields(os.Getenv("LATCHKIT_LEADS"))
 	if len(args) != 2 {
 		return
@@ -286,7 +285,7 @@ func TestChildLeads(t *testing.T) {
 		t.Fatal(err)
 	}
 	locks := newLocks(t, core.Redis(redis.NewClient(&redis.Options{Addr: args[0]})), core.WithTTL(ttl))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // should its parent die
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case the parent dies
 	defer cancel()
 	fmt.Println(core.Lead(ctx, locks, "job", func(ctx context.Context) error {
 		<-ctx.Done()

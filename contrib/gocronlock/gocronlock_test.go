@@ -17,14 +17,14 @@ import (
 
 const interval = 5 * time.Minute
 
-// fleet is machines that run the same job over one store.
+// A fleet is a set of machines that schedule the same job and share a backend.
 type fleet struct {
-	t     *testing.T
-	store core.Backend
-	took  time.Duration // of a run
+	t       *testing.T
+	backend core.Backend
+	runTime time.Duration
 
 	mu      sync.Mutex
-	begun   []run
+	started []run
 	running int
 }
 
@@ -38,10 +38,10 @@ type machine struct {
 	locks *core.Locks
 }
 
-// start starts machine n, and later machine n+1: their schedules are never in step.
+// start starts machine n and waits 100 s, so that the schedules of two machines are out of phase.
 func (f *fleet) start(n int, distributed func(locks *core.Locks) gocron.SchedulerOption) machine {
 	f.t.Helper()
-	locks, err := core.New(f.store)
+	locks, err := core.New(f.backend)
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -59,12 +59,12 @@ func (f *fleet) start(n int, distributed func(locks *core.Locks) gocron.Schedule
 
 func (f *fleet) work(machine int) {
 	f.mu.Lock()
-	f.begun = append(f.begun, run{machine, time.Now()})
+	f.started = append(f.started, run{machine, time.Now()})
 	if f.running++; f.running > 1 {
 		f.t.Errorf("%d machines run the job at once", f.running)
 	}
 	f.mu.Unlock()
-	time.Sleep(f.took)
+	time.Sleep(f.runTime)
 	f.mu.Lock()
 	f.running--
 	f.mu.Unlock()
@@ -73,17 +73,18 @@ func (f *fleet) work(machine int) {
 func (f *fleet) runs() []run {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.Clone(f.begun)
+	return slices.Clone(f.started)
 }
 
-// stop ends a machine when its last run is over: gocron waits for one in a loop, in which the time of a bubble stands still.
+// stop shuts a machine down after its last run. gocron's Shutdown waits for a running job in a busy
+// loop, during which synctest's clock would not advance.
 func (f *fleet) stop(m machine) {
 	for _, job := range m.Jobs() {
 		if err := m.RemoveJob(job.ID()); err != nil {
 			f.t.Error(err)
 		}
 	}
-	time.Sleep(f.took + time.Second)
+	time.Sleep(f.runTime + time.Second)
 	if err := errors.Join(m.Shutdown(), m.locks.Close(context.Background())); err != nil {
 		f.t.Error(err)
 	}
@@ -94,9 +95,9 @@ func byLocker(locks *core.Locks) gocron.SchedulerOption {
 }
 
 // A short job runs once in its interval, and not once on each machine: https://github.com/go-co-op/gocron/issues/841.
-func TestShortJobRunsOnceInItsInterval(t *testing.T) {
+func TestLocker_ShortJobRunsOncePerInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := fleet{t: t, store: core.Local(), took: 10 * time.Millisecond}
+		f := fleet{t: t, backend: core.Local(), runTime: 10 * time.Millisecond}
 		first, second, third := f.start(1, byLocker), f.start(2, byLocker), f.start(3, byLocker)
 		time.Sleep(10*time.Hour - 300*time.Second)
 		if n := len(f.runs()); n < 119 || n > 120 {
@@ -118,10 +119,9 @@ func TestShortJobRunsOnceInItsInterval(t *testing.T) {
 	})
 }
 
-// A job that takes longer than its interval runs on one machine at a time all the same.
-func TestLongJobNeverRunsTwiceAtOnce(t *testing.T) {
+func TestLocker_LongJobNeverOverlaps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := fleet{t: t, store: core.Local(), took: 12 * time.Minute}
+		f := fleet{t: t, backend: core.Local(), runTime: 12 * time.Minute}
 		first, second := f.start(1, byLocker), f.start(2, byLocker)
 		time.Sleep(10 * time.Hour)
 		if n := len(f.runs()); n < 40 || n > 50 {
@@ -132,7 +132,7 @@ func TestLongJobNeverRunsTwiceAtOnce(t *testing.T) {
 	})
 }
 
-func TestElectorHasOneMachineRunAll(t *testing.T) {
+func TestElector_LeaderRunsAllJobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -142,7 +142,7 @@ func TestElectorHasOneMachineRunAll(t *testing.T) {
 			electors = append(electors, e)
 			return gocron.WithDistributedElector(e)
 		}
-		f := fleet{t: t, store: core.Local(), took: 10 * time.Millisecond}
+		f := fleet{t: t, backend: core.Local(), runTime: 10 * time.Millisecond}
 		first, second := f.start(1, byElector), f.start(2, byElector)
 		time.Sleep(time.Hour)
 		if err := electors[1].IsLeader(ctx); !errors.Is(err, gocronlock.ErrNotLeader) || electors[0].IsLeader(ctx) != nil {
@@ -158,13 +158,13 @@ func TestElectorHasOneMachineRunAll(t *testing.T) {
 			t.Errorf("runs by machine: %v, want those of one hour each", counts)
 		}
 		if err := electors[0].IsLeader(ctx); !errors.Is(err, core.ErrClosed) {
-			t.Errorf("the first is closed, and says %v", err)
+			t.Errorf("the first is closed, and returns %v", err)
 		}
 		f.stop(second)
 	})
 }
 
-func TestNewLockerRefusesAnIntervalOutOfRange(t *testing.T) {
+func TestNewLocker_IntervalOutOfRange(t *testing.T) {
 	locks, err := core.New(core.Local())
 	if err != nil {
 		t.Fatal(err)
@@ -173,7 +173,7 @@ func TestNewLockerRefusesAnIntervalOutOfRange(t *testing.T) {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Errorf("%v is taken", every)
+					t.Errorf("%v is accepted", every)
 				}
 			}()
 			gocronlock.NewLocker(locks, every)
