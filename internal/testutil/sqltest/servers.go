@@ -1,0 +1,110 @@
+//go:build unix
+
+package sqltest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"syscall"
+)
+
+// PostgresSocketName is the file in a folder to which PostgreSQL clients connect by default.
+const PostgresSocketName = ".s.PGSQL.5432"
+
+// PostgresOptions are the settings that benchmarks need. The zero value suits tests.
+type PostgresOptions struct {
+	// Fsync makes commits wait for the disk. Without it they still survive [Server.Crash].
+	Fsync bool
+	// Port makes the server listen on this TCP port of 127.0.0.1 too.
+	Port int
+}
+
+// StartPostgres starts an empty PostgreSQL. The user postgres needs no password.
+func StartPostgres(opts PostgresOptions) (*Server, error) {
+	initdb, err := findProgram("initdb",
+		"/usr/lib/postgresql/*/bin", "/opt/homebrew/opt/postgresql*/bin", "/usr/local/opt/postgresql*/bin")
+	if err != nil {
+		return nil, err
+	}
+	s, err := newServer()
+	if err != nil {
+		return nil, err
+	}
+
+	port, listen := "5432", ""
+	if opts.Port != 0 {
+		port, listen = strconv.Itoa(opts.Port), "127.0.0.1"
+	}
+	data := filepath.Join(s.dir, "data")
+	s.socket = filepath.Join(s.dir, ".s.PGSQL."+port)
+	s.readyLine = "ready to accept connections"
+	s.crashSignal = syscall.SIGQUIT // unlike SIGKILL, it also ends the backends and frees shared memory
+	s.argv = []string{
+		filepath.Join(filepath.Dir(initdb), "postgres"), "-D", data, "-k", s.dir, "-p", port,
+		"-c", "listen_addresses=" + listen, "-c", "fsync=" + strconv.FormatBool(opts.Fsync),
+		"-c", "max_connections=200", "-c", "jit=off",
+	}
+
+	return s.firstStart(s.run(initdb, "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"))
+}
+
+// StartPgBouncer starts a PgBouncer in transaction mode in front of every database of postgres,
+// which must have no TCP port.
+func StartPgBouncer(postgres *Server) (*Server, error) {
+	program, err := findProgram("pgbouncer", "/usr/sbin")
+	if err != nil {
+		return nil, err
+	}
+	s, err := newServer()
+	if err != nil {
+		return nil, err
+	}
+
+	config := filepath.Join(s.dir, "pgbouncer.ini")
+	s.socket = filepath.Join(s.dir, PostgresSocketName)
+	s.readyLine = "process up"
+	s.crashSignal = syscall.SIGKILL
+	s.argv = []string{program, config}
+
+	return s.firstStart(os.WriteFile(config, fmt.Appendf(nil, `[databases]
+* = host=%s user=postgres
+
+[pgbouncer]
+unix_socket_dir = %s
+listen_port = 5432
+auth_type = any
+pool_mode = transaction
+max_client_conn = 500
+server_login_retry = 0.1
+server_round_robin = 1
+log_connections = 0
+log_disconnections = 0
+`, postgres.dir, s.dir), 0o644))
+}
+
+// StartMariaDB starts an empty MariaDB. Any user may connect without a password.
+func StartMariaDB() (*Server, error) {
+	program, err := findProgram("mariadbd", "/usr/sbin")
+	if err != nil {
+		return nil, err
+	}
+	s, err := newServer()
+	if err != nil {
+		return nil, err
+	}
+
+	s.socket = filepath.Join(s.dir, "mariadb.sock")
+	s.readyLine = "ready for connections"
+	s.crashSignal = syscall.SIGKILL
+	s.argv = []string{
+		program, "--no-defaults", "--datadir=" + s.dir, "--socket=" + s.socket, "--skip-networking",
+		"--skip-grant-tables", // so that it needs no system tables
+		"--innodb-flush-log-at-trx-commit=2", "--innodb-log-file-size=48M", "--max-allowed-packet=64M",
+	}
+
+	// A new InnoDB cannot recover from a crash until it has been shut down cleanly once.
+	return s.firstStart(s.run(slices.Concat(s.argv, []string{"--bootstrap"})...))
+}

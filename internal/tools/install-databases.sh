@@ -1,0 +1,87 @@
+#!/usr/bin/env bash
+# Installs the database servers that the tests of sqllock start, if they are missing.
+#
+#   install-databases.sh [postgres] [mariadb] [pgbouncer]
+#
+# Without arguments it installs those in LATCHKIT_DATABASES (separated by commas), or PostgreSQL.
+# The tests start their own servers, so nothing is left running as a service.
+set -euo pipefail
+
+# Debian puts mariadbd and pgbouncer there, which is not on an ordinary user's PATH.
+PATH=$PATH:/usr/sbin
+
+main() {
+  local wanted=${*:-${LATCHKIT_DATABASES:-postgres}} name missing=()
+  for name in ${wanted//,/ }; do
+    is_installed "$name" || missing+=("$name")
+  done
+  [ "${#missing[@]}" != 0 ] || return 0
+
+  echo "install-databases: installing ${missing[*]}" >&2
+  if have apt-get; then
+    install_with_apt "${missing[@]}"
+  elif have brew; then
+    brew install "${missing[@]/postgres/postgresql@17}"
+  fi
+
+  for name in "${missing[@]}"; do
+    is_installed "$name" || fail "cannot install $name on this system. Install it and put its programs on the PATH."
+  done
+}
+
+is_installed() {
+  case $1 in
+    postgres) have_postgres ;;
+    mariadb) have mariadbd ;;
+    pgbouncer) have pgbouncer ;;
+    sqlite) ;; # the driver contains it
+    *) fail "unknown database $1: must be postgres, mariadb, pgbouncer or sqlite" ;;
+  esac
+}
+
+# Keep these places in step with internal/testutil/sqltest.
+have_postgres() {
+  have initdb ||
+    compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null ||
+    compgen -G '/opt/homebrew/opt/postgresql*/bin/initdb' >/dev/null ||
+    compgen -G '/usr/local/opt/postgresql*/bin/initdb' >/dev/null
+}
+
+# install_with_apt keeps Debian from starting the services, now and at the next boot.
+install_with_apt() {
+  local policy=/usr/sbin/policy-rc.d name packages=()
+  for name in "$@"; do
+    case $name in
+      postgres) packages+=(postgresql) ;;
+      mariadb) packages+=(mariadb-server-core) ;; # the server's binary without the service
+      pgbouncer) packages+=(pgbouncer) ;;
+    esac
+  done
+
+  as_root apt-get update -qq
+  if [ ! -e "$policy" ]; then
+    as_root sh -c "printf '#!/bin/sh\nexit 101\n' >$policy && chmod 755 $policy"
+    trap "as_root rm -f $policy" EXIT
+  fi
+  as_root env DEBIAN_FRONTEND=noninteractive \
+    apt-get install -y -qq --no-install-recommends -o DPkg::Lock::Timeout=300 "${packages[@]}" >/dev/null
+
+  if have systemctl; then
+    for name in "${packages[@]}"; do
+      as_root systemctl disable --now "$name" >/dev/null 2>&1 || true
+    done
+  fi
+}
+
+have() { command -v "$1" >/dev/null 2>&1; }
+
+as_root() {
+  if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
+}
+
+fail() {
+  echo "install-databases: $1" >&2
+  exit 1
+}
+
+main "$@"

@@ -1,0 +1,84 @@
+package sqllock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
+)
+
+// fenceKeep is how long a key's token is kept after its last use. No holder is paused that long.
+const fenceKeep = 31 * 24 * time.Hour
+
+// Fence records the fencing token of lease in tx, and fails if a later holder of the key has
+// recorded its own. It locks the key's row until tx ends, so the transactions of two holders run one
+// after the other even if both believe that they hold the lock. One lease may call it in any number
+// of transactions.
+//
+// Call Fence before the transaction's first read. An earlier read may return data that another
+// holder changes before Fence returns, and in MySQL it fixes the snapshot of all later reads.
+//
+// Fence does not deduplicate, because a retry holds a new lease with a greater token; use [Once].
+// The row is named by the lease's key without the prefix of its [core.Locks].
+//
+// Any error rolls tx back:
+//
+//   - [core.ErrLost]: the lease has ended, or a greater token was recorded.
+//   - [core.ErrLost] and [core.ErrUnavailable]: the lease is degraded, that is, held by a fallback.
+//   - [core.ErrInvalidOption]: the lease is nil, shared or limited, or its backend issues no tokens.
+func Fence(ctx context.Context, tx Tx, lease *core.Lease) error {
+	return tx.run(ctx, func(stmts *statements) error {
+		if err := checkLease(lease); err != nil {
+			return err
+		}
+
+		key, token := lease.Key(), lease.Fence()
+		newest, err := stmts.raiseFence(ctx, tx.conn, rowID(fenceRow, key), token, fenceKeep.Milliseconds())
+
+		// The statement may have waited for another holder's transaction. If the lease ended
+		// meanwhile, that is also the likely cause of the statement's error.
+		if leaseErr := checkLease(lease); leaseErr != nil {
+			return errors.Join(leaseErr, err)
+		}
+		if err != nil {
+			return firstUseError(fenceRow, key, err)
+		}
+		if newest > token {
+			return fmt.Errorf("%w: fence %s: a later holder has recorded token %d, and this lease has %d",
+				core.ErrLost, driver.Quote(key), newest, token)
+		}
+		return nil
+	})
+}
+
+// checkLease returns why lease cannot fence a transaction, or nil.
+func checkLease(lease *core.Lease) error {
+	key := lease.Key()
+	switch {
+	case key == "":
+		return fmt.Errorf("%w: Fence(nil): must be given a lease", core.ErrInvalidOption)
+	case lease.Kind() != core.Exclusive:
+		return fmt.Errorf("%w: fence %s: the lease is %v, and must be exclusive", core.ErrInvalidOption, driver.Quote(key), lease.Kind())
+	case lease.Degraded():
+		return fmt.Errorf("%w: %w: fence %s: the lease is held by a fallback, so other processes may hold the key too",
+			core.ErrLost, core.ErrUnavailable, driver.Quote(key))
+	case hasEnded(lease):
+		return fmt.Errorf("%w: fence %s: the lease has ended", core.ErrLost, driver.Quote(key))
+	case lease.Fence() <= 0:
+		return fmt.Errorf("%w: fence %s: backend %s issues no fencing tokens", core.ErrInvalidOption, driver.Quote(key), lease.Backend())
+	}
+	return nil
+}
+
+// hasEnded reports whether the holder has to stop working under lease. The end of the context that
+// the lease was acquired under does not count, because it does not end the lease.
+func hasEnded(lease *core.Lease) bool {
+	if lease.Remaining() == 0 {
+		return true
+	}
+	cause := context.Cause(lease.Context())
+	return errors.Is(cause, core.ErrMaxHold) || errors.Is(cause, core.ErrClosed)
+}

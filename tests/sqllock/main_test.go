@@ -1,0 +1,124 @@
+//go:build unix
+
+// Package sqllock_test tests package sqllock on real databases, through their real drivers.
+//
+// SQLite always runs, and PostgreSQL if it is installed. LATCHKIT_DATABASES, such as
+// "postgres,mariadb,pgbouncer", names the servers to run on instead; a missing one is then a failure.
+package sqllock_test
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/sqltest"
+)
+
+// The servers are started on first use and shared by all tests.
+var (
+	startPostgres  = shared(func() (*sqltest.Server, error) { return sqltest.StartPostgres(sqltest.PostgresOptions{}) })
+	startMariaDB   = shared(sqltest.StartMariaDB)
+	startPgBouncer = shared(func() (*sqltest.Server, error) {
+		postgres, err := startPostgres()
+		if err != nil {
+			return nil, err
+		}
+		return sqltest.StartPgBouncer(postgres)
+	})
+
+	startedServers = make(chan *sqltest.Server, 3)
+)
+
+func shared(start func() (*sqltest.Server, error)) func() (*sqltest.Server, error) {
+	return sync.OnceValues(func() (*sqltest.Server, error) {
+		server, err := start()
+		if err == nil {
+			startedServers <- server
+		}
+		return server, err
+	})
+}
+
+func TestMain(m *testing.M) {
+	serveIfChild()
+
+	code := m.Run()
+	close(startedServers)
+	for server := range startedServers {
+		server.Stop()
+	}
+
+	if code == 0 {
+		if left := leakcheck.Wait(10 * time.Second); left != "" {
+			fmt.Fprintf(os.Stderr, "goroutines are left after the tests:\n\n%s\n", left)
+			code = 1
+		}
+	}
+	os.Exit(code)
+}
+
+// engines returns the databases to test on.
+func engines(t *testing.T) []string {
+	names := []string{"postgres"}
+	if listed := os.Getenv("LATCHKIT_DATABASES"); listed != "" {
+		names = strings.Split(listed, ",")
+	}
+	for _, name := range names {
+		if clients[name] == nil {
+			t.Fatalf("LATCHKIT_DATABASES: unknown database %q: must be postgres, mariadb, pgbouncer or sqlite", name)
+		}
+	}
+	if !slices.Contains(names, "sqlite") {
+		names = append(names, "sqlite")
+	}
+	return names
+}
+
+func requireServer(t *testing.T, start func() (*sqltest.Server, error)) *sqltest.Server {
+	t.Helper()
+	server, err := start()
+	if errors.Is(err, sqltest.ErrNotInstalled) && os.Getenv("LATCHKIT_DATABASES") == "" {
+		t.Skip(err)
+	}
+	must(t, err)
+	return server
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func wantError(t *testing.T, err error, targets ...error) {
+	t.Helper()
+	for _, target := range targets {
+		if !errors.Is(err, target) {
+			t.Errorf("got error %v, want %v", err, target)
+		}
+	}
+}
+
+// waitFor polls until done reports true.
+func waitFor(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+// async runs fn in a goroutine. The function that it returns waits for fn's result.
+func async[T any](fn func() (T, error)) (wait func() (T, error)) {
+	wait = sync.OnceValues(fn)
+	go wait()
+	return wait
+}
