@@ -1,7 +1,7 @@
-// Sqlfence shows the write that no lock can stop, and the table that refuses it: a holder stands still for longer than
-// its lock lives, somebody else takes over, and then the first goes on.
+// Sqlfence shows why a fencing token must be recorded before the read. Redis loses a lock, so two
+// holders both try to sell the last lamp, first in one order and then in the other.
 //
-//	go run ./examples/sqlfence                        on a Redis inside the program
+//	go run ./examples/sqlfence                        on an embedded Redis
 //	go run ./examples/sqlfence -redis localhost:6379  on a real one
 package main
 
@@ -11,7 +11,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"time"
+	"log/slog"
+	"text/tabwriter"
 
 	"github.com/redis/go-redis/v9"
 
@@ -19,124 +20,96 @@ import (
 	"github.com/latchkit/latchkit/examples/internal/demo"
 )
 
+const (
+	prefix = "sqlfence:"
+	key    = "sku:lamp"
+)
+
 func main() { demo.Main(run) }
 
 func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
 	defer rdb.Close()
-	db, err := openStock(ctx)
-	if err != nil {
-		return err
-	}
-	defer db.Close()
-	for _, write := range []struct {
-		title string
-		write writeFunc
+
+	fmt.Fprint(out, "One lamp is in stock. A locks and reads; Redis loses the key; B locks and reads. Then both write.\n\n")
+	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
+	fmt.Fprintln(table, "the token is\tfirst write\tsecond write\tlamps sold")
+
+	for _, method := range []struct {
+		name string
+		open func(*sql.DB) stock
 	}{
-		{"A table that takes every write", writeBlindly},
-		{"A table that refuses an older fence", writeFenced},
+		{"checked at the write", func(db *sql.DB) stock { return checkedAtWrite{db} }},
+		{"recorded before the read", func(db *sql.DB) stock { return recordedBeforeRead{db} }},
 	} {
-		fmt.Fprintf(out, "%s\n", write.title)
-		if err := sellLate(ctx, out, rdb, db, write.write); err != nil {
-			return err
+		for _, writers := range [][]string{{"A", "B"}, {"B", "A"}} {
+			outcome, err := race(ctx, rdb, method.open, writers)
+			if err != nil {
+				return err
+			}
+			fmt.Fprintf(table, "%s\t%s\n", method.name, outcome)
 		}
 	}
-	return nil
+	return table.Flush()
 }
 
-// sellLate has A sell one piece and B sell four, of ten. A reads the stock, stands still until its lock has ended and B
-// has read, and then writes what it had worked out before.
-func sellLate(ctx context.Context, out io.Writer, rdb *redis.Client, db *sql.DB, write writeFunc) error {
-	if _, err := db.ExecContext(ctx, `UPDATE stock SET pieces = 10, fence = 1 WHERE sku = 'lamp'`); err != nil {
-		return err
-	}
-	a, err := hold(ctx, rdb)
+// race lets A and then B lock and read a new stock, and has them write in the given order. It returns
+// the cells of the table's row.
+func race(ctx context.Context, rdb *redis.Client, open func(*sql.DB) stock, writers []string) (string, error) {
+	db, err := openStock(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
-	defer a.close()
-	if err := recordToken(ctx, db, a.lease); err != nil {
-		return err
-	}
-	left, err := read(ctx, db)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "  A holds the lock, reads %d, and stands still\n", left)
-	if err := a.standStill(ctx); err != nil {
-		return err
+	defer db.Close()
+	lamps := open(db)
+
+	leases, seen := map[string]*core.Lease{}, map[string]int{}
+	for _, holder := range []string{"A", "B"} {
+		// This stands for a failover or an eviction. A would notice only at its next renewal.
+		if err := rdb.Del(ctx, prefix+key).Err(); err != nil {
+			return "", err
+		}
+		lease, release, err := lockAsNewProcess(ctx, rdb)
+		if err != nil {
+			return "", err
+		}
+		defer release()
+
+		leases[holder] = lease
+		if seen[holder], err = lamps.read(ctx, lease); err != nil {
+			return "", err
+		}
 	}
 
-	b, err := hold(ctx, rdb)
-	if err != nil {
-		return err
+	cells, sold := "", 0
+	for _, holder := range writers {
+		switch err := lamps.write(ctx, leases[holder], seen[holder]-1); {
+		case err == nil:
+			cells += holder + " sells\t"
+			sold++
+		case errors.Is(err, core.ErrLost):
+			cells += holder + " is refused\t"
+		default:
+			return "", err
+		}
 	}
-	defer b.close()
-	if err := recordToken(ctx, db, b.lease); err != nil {
-		return err
-	}
-	seen, err := read(ctx, db)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "  B takes the lock over and reads %d\n", seen)
-
-	// A checked its context just before the pause, so its write is already on its way.
-	sold := 4
-	err = write(ctx, db, a.lease, left-1)
-	fmt.Fprintf(out, "  A goes on, sells 1 and writes %d: %s\n", left-1, outcome(err))
-	if err == nil {
-		sold++
-	}
-	if err := write(ctx, db, b.lease, seen-4); err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "  B sells 4 and writes %d: done\n", seen-4)
-	if left, err = read(ctx, db); err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "  %d are sold, and the table says %d are left\n\n", sold, left)
-	return nil
+	return fmt.Sprint(cells, sold), nil
 }
 
-func outcome(err error) string {
+// lockAsNewProcess takes the lock with an engine of its own, as another process would.
+func lockAsNewProcess(ctx context.Context, rdb *redis.Client) (_ *core.Lease, release func(), err error) {
+	// The engine would log the loss that this program causes on purpose.
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix), core.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
-		return "refused, " + err.Error()
+		return nil, nil, err
 	}
-	return "done"
-}
-
-// holder is a process with a lease. It has an engine of its own, as every process has.
-type holder struct {
-	locks *core.Locks
-	lease *core.Lease
-}
-
-func hold(ctx context.Context, rdb *redis.Client) (*holder, error) {
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("sqlfence:"), core.WithTTL(300*time.Millisecond))
+	lease, err := locks.Acquire(ctx, key)
 	if err != nil {
-		return nil, err
+		return nil, nil, errors.Join(err, locks.Close(ctx))
 	}
-	// A process that stands still does not renew either.
-	lease, err := locks.Acquire(ctx, "sku:lamp", core.WithWait(10*time.Second), core.WithoutRenewal())
-	if err != nil {
-		return nil, errors.Join(err, locks.Close(ctx))
-	}
-	return &holder{locks, lease}, nil
-}
 
-// standStill returns when the holder's lock has ended, whoever could have told it.
-func (h *holder) standStill(ctx context.Context) error {
-	select {
-	case <-h.lease.Context().Done():
-		return ctx.Err()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-func (h *holder) close() {
-	ctx := context.Background()
-	_ = h.lease.Release(ctx)
-	_ = h.locks.Close(ctx)
+	return lease, func() {
+		_ = lease.Release(ctx)
+		_ = locks.Close(ctx)
+	}, nil
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"os"
 	"strings"
 	"testing"
 
@@ -12,25 +13,22 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-func TestOnEmbeddedRedis(t *testing.T) { expect(t, "") }
+func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
 
-func TestOnRealRedis(t *testing.T) { expect(t, redistest.Start(t).Addr()) }
+func TestRun_RealRedis(t *testing.T) { checkOutput(t, redistest.Start(t).Addr()) }
 
-func expect(t *testing.T, addr string) {
+// checkOutput expects the output that the README shows.
+func checkOutput(t *testing.T, redisAddr string) {
 	var out bytes.Buffer
-	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
+	if err := demo.Run(t.Context(), &out, redisAddr, run); err != nil {
 		t.Fatal(err)
 	}
-	blind, fenced, _ := strings.Cut(out.String(), "refuses an older fence")
-	for _, want := range []struct{ part, text string }{
-		{blind, "A goes on, sells 1 and writes 9: done"},
-		{blind, "5 are sold, and the table says 6 are left"},
-		{fenced, "B sells 4 and writes 6: done"},
-		{fenced, "A goes on, sells 1 and writes 9: refused, a later holder has recorded its token"},
-		{fenced, "4 are sold, and the table says 6 are left"},
-	} {
-		if !strings.Contains(want.part, want.text) {
-			t.Errorf("no %q in\n%s", want.text, want.part)
-		}
+
+	readme, err := os.ReadFile("README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(string(readme), "```\n"+out.String()+"```") {
+		t.Errorf("the output differs from the README's:\n%s", &out)
 	}
 }

@@ -6,59 +6,82 @@ import (
 	"errors"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/sqllock"
 )
 
-// openStock returns a database in memory with ten lamps in it. The fence starts at 1, so that a lease without one never
-// writes.
+// openStock returns an in-memory database with one lamp in stock.
 func openStock(ctx context.Context) (*sql.DB, error) {
 	db, err := sql.Open("sqlite", ":memory:")
 	if err != nil {
 		return nil, err
 	}
 	db.SetMaxOpenConns(1) // each connection to :memory: is a database of its own
-	_, err = db.ExecContext(ctx, `
-		CREATE TABLE stock (
-			sku    TEXT    PRIMARY KEY,
-			pieces INTEGER NOT NULL CHECK (pieces >= 0),
-			fence  INTEGER NOT NULL DEFAULT 1
-		);
-		INSERT INTO stock (sku, pieces) VALUES ('lamp', 10)`)
+
+	_, err = db.ExecContext(ctx, sqllock.SQLite.Schema()+`;
+		CREATE TABLE stock (pieces INTEGER NOT NULL, fence INTEGER NOT NULL);
+		INSERT INTO stock VALUES (1, 1)`)
 	if err != nil {
 		return nil, errors.Join(err, db.Close())
 	}
 	return db, nil
 }
 
-func read(ctx context.Context, db *sql.DB) (pieces int, err error) {
-	err = db.QueryRowContext(ctx, `SELECT pieces FROM stock WHERE sku = 'lamp'`).Scan(&pieces)
+// stock is a way to read and write the number of lamps on behalf of a lock's holder.
+type stock interface {
+	read(ctx context.Context, lease *core.Lease) (pieces int, err error)
+	write(ctx context.Context, lease *core.Lease, pieces int) error
+}
+
+// checkedAtWrite is the common mistake: the token is compared only by the UPDATE.
+type checkedAtWrite struct{ db *sql.DB }
+
+func (s checkedAtWrite) read(ctx context.Context, _ *core.Lease) (pieces int, err error) {
+	err = s.db.QueryRowContext(ctx, `SELECT pieces FROM stock`).Scan(&pieces)
 	return pieces, err
 }
 
-// recordToken is what a holder does before it reads. From then on the row refuses earlier holders.
-func recordToken(ctx context.Context, db *sql.DB, lease *core.Lease) error {
-	_, err := db.ExecContext(ctx, `UPDATE stock SET fence = ?1 WHERE sku = 'lamp' AND fence <= ?1`, lease.Fence())
-	return err
-}
-
-// writeFunc writes the stock on behalf of the holder of lease.
-type writeFunc func(ctx context.Context, db *sql.DB, lease *core.Lease, pieces int) error
-
-func writeBlindly(ctx context.Context, db *sql.DB, _ *core.Lease, pieces int) error {
-	_, err := db.ExecContext(ctx, `UPDATE stock SET pieces = ?1 WHERE sku = 'lamp'`, pieces)
-	return err
-}
-
-var errOlderFence = errors.New("a later holder has recorded its token")
-
-// writeFenced compares and writes in one statement. In Postgres it is the same, with $1 and $2.
-func writeFenced(ctx context.Context, db *sql.DB, lease *core.Lease, pieces int) error {
-	result, err := db.ExecContext(ctx,
-		`UPDATE stock SET pieces = ?1, fence = ?2 WHERE sku = 'lamp' AND fence <= ?2`, pieces, lease.Fence())
+func (s checkedAtWrite) write(ctx context.Context, lease *core.Lease, pieces int) error {
+	result, err := s.db.ExecContext(ctx, `UPDATE stock SET pieces = ?1, fence = ?2 WHERE fence <= ?2`, pieces, lease.Fence())
 	if err != nil {
 		return err
 	}
 	if n, err := result.RowsAffected(); err != nil || n == 0 {
-		return errors.Join(errOlderFence, err)
+		return errors.Join(core.ErrLost, err)
 	}
 	return nil
+}
+
+// recordedBeforeRead begins every transaction with sqllock.Fence. Reading and writing are two
+// transactions here, so that the holders can interleave. In one transaction, B would wait for A's
+// commit and then read the new stock.
+type recordedBeforeRead struct{ db *sql.DB }
+
+func (s recordedBeforeRead) read(ctx context.Context, lease *core.Lease) (pieces int, err error) {
+	err = s.inFencedTx(ctx, lease, func(tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, `SELECT pieces FROM stock`).Scan(&pieces)
+	})
+	return pieces, err
+}
+
+func (s recordedBeforeRead) write(ctx context.Context, lease *core.Lease, pieces int) error {
+	return s.inFencedTx(ctx, lease, func(tx *sql.Tx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE stock SET pieces = ?`, pieces)
+		return err
+	})
+}
+
+func (s recordedBeforeRead) inFencedTx(ctx context.Context, lease *core.Lease, work func(*sql.Tx) error) error {
+	tx, err := s.db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }()
+
+	if err := sqllock.Fence(ctx, sqllock.SQLite.Tx(tx), lease); err != nil {
+		return err
+	}
+	if err := work(tx); err != nil {
+		return err
+	}
+	return tx.Commit()
 }
