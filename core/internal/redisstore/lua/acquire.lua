@@ -1,113 +1,148 @@
--- Grants a hold of any kind, or tells who is in the way. Who is refused and waits takes a place in line.
+-- Grants a hold in any lock mode, or reports the holder. A refused caller that waits is queued.
 --
--- KEYS  the lock, its line, the fence counter
--- ARGV  who (its value), its fence or 0, ttl in ms, kind, limit, turn or "", 1 if it is fair, owner of the hold in which to take part or "",
---       the rank of this server among the nodes of a RedLock and their number, or 0 and 1
--- Returns {"held", fence, 1 if the clock is behind it}; {"refused", value, ms left}; {"gone"} or {"taken"}, for one that would take
---       part; {"conflict"}; {"counter"} when the fence counter is not to be believed
-local lock, line, counter = KEYS[1], KEYS[2], KEYS[3]
+-- KEYS  the lock, its queue, the fence counter
+-- ARGV  1 the hold's value; 2 its fencing token or 0; 3 TTL in ms; 4 lock mode; 5 limit;
+--       6 turn, or "" if the caller does not wait; 7 "1" if it is fair; 8 owner of the hold to join, or "";
+--       9, 10 this server's rank among the nodes of a RedLock and their number, or 0 and 1
+-- Returns one of
+--       {"held", token, 1 if the token is ahead of the clock}
+--       {"refused", the holder's value, its remaining ms}
+--       {"gone"} or {"taken"} if the hold to join has ended
+--       {"conflict"} if the key is not a lock, {"counter"} if the fence counter is unusable
+local lock, queue, counter = KEYS[1], KEYS[2], KEYS[3]
 -- include remember.lua
 -- include common.lua
-local who, fence, ttl, kind = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
+local value, fence, ttl, kind = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 local limit, turn, fair, join = tonumber(ARGV[5]), ARGV[6], ARGV[7] == '1', ARGV[8]
 local rank, nodes = tonumber(ARGV[9]), tonumber(ARGV[10])
-local place = kind .. ' ' .. turn
-local at = look()
+local ticket = kind .. ' ' .. turn
+local state = readLock()
 
--- How many of the same kind wait before this one; nil when somebody waits who must not be passed.
-local function ahead()
-  local count = 0
-  for _, other in ipairs(waiting(-1)) do
-    if other == place then
+-- Reports whether the caller must let the waiter with this ticket go first, whatever room there is.
+local function mustYieldTo(other)
+  local otherKind = match(other, '^%a+')
+  return otherKind == 'exclusive' or fair and otherKind ~= kind
+end
+
+local function hasRoom()
+  local compatible = not state.kind or state.kind == kind and kind ~= 'exclusive' and not state.done
+  if not compatible then
+    -- The queue is left alone: a waiter that is late keeps its place while nobody could pass it.
+    return false
+  end
+
+  -- A caller with a token has been granted the hold by another backend, so waiters do not count.
+  local respectsQueue = (fair or kind ~= 'exclusive') and fence == 0
+  local ahead = 0
+  for _, other in ipairs(respectsQueue and firstWaiters(-1) or {}) do
+    if other == ticket then
       break
-    elseif match(other, '^exclusive') or fair and match(other, '^%a+') ~= kind then
-      return nil
+    elseif mustYieldTo(other) then
+      return false
     end
-    count = count + 1
+    ahead = ahead + 1
   end
-  return fair and count or 0
+  return kind ~= 'limited' or state.count + (fair and ahead or 0) < limit
 end
 
-local function room()
-  if at.kind and (at.kind ~= kind or at.done or kind == 'exclusive') then
-    return false -- without a look at the line: nobody loses his place by silence while nobody could pass him
+-- Adds the caller to the set of holders.
+local function addHolder()
+  local deadline = now() + ttl -- before the key is deleted, because the clock may be read from it
+
+  if state.kind and not state.set then
+    -- The string becomes a set. While a Cluster slot migrates, ZADD fails once the key is gone.
+    -- Touching a key that never exists fails in the same way, but before anything is deleted.
+    call('EXISTS', queue .. '~')
+    call('DEL', lock)
+    call('ZADD', lock, now() + state.left, state.value)
   end
-  local before = 0
-  if (fair or kind ~= 'exclusive') and fence == 0 then -- else it stands by the word of another store
-    before = ahead()
-  end
-  return before and (kind ~= 'limited' or at.count + before < limit)
+
+  call('ZADD', lock, deadline, value)
+  dropExpiredHolders()
+  call('PEXPIRE', lock, math.max(ttl, state.left or 0, call('PTTL', lock)))
 end
 
--- Adds a holder to the set at the lock.
-local function add()
-  if at.kind and not at.set then
-    call('EXISTS', line .. '~') -- there is none: where a slot leaves, this fails, as ZADD would do when the lock is gone
-    call('DEL', lock) -- a string, which becomes a set
-    call('ZADD', lock, now + at.left, at.value)
-  end
-  call('ZADD', lock, now + ttl, who)
-  call('ZREMRANGEBYSCORE', lock, -now, now)
-  call('PEXPIRE', lock, math.max(ttl, at.left or 0, call('PTTL', lock)))
-end
-
-local function takePart()
-  for _, value in ipairs(at.set and call('ZRANGEBYSCORE', lock, '(' .. now, '+inf') or { at.value }) do
-    if match(value, '^latchkit %a+ (%x+) ') == join and kind == at.kind then
-      add()
+-- Adds the caller beside the holder whose owner is join.
+local function joinHolder()
+  local holders = state.set and call('ZRANGEBYSCORE', lock, '(' .. now(), '+inf') or { state.value }
+  for _, holder in ipairs(holders) do
+    if match(holder, '^latchkit %a+ (%x+) ') == join and kind == state.kind then
+      addHolder()
       return { 'held', fence }
     end
   end
-  return { missing(at) }
+  return { lossReason(state) }
+end
+
+-- Queues the caller, or renews its heartbeat.
+local function enqueue()
+  if not call('ZSCORE', queue, ticket) then
+    call('ZADD', queue, micros(), ticket)
+  end
+
+  -- A fair waiter retries three times a second, any other at least every 3 s.
+  call('ZADD', queue, -(now() + (fair and 1000 or 5000)), '-' .. ticket)
+  call('PEXPIRE', queue, 10000)
 end
 
 local function refuse()
-  if turn ~= '' and at.kind ~= 'done' then -- whoever hears that the work is done waits no longer
-    if not call('ZSCORE', line, place) then
-      call('ZADD', line, micros, place)
-    end
-    call('ZADD', line, -(now + (fair and 1000 or 5000)), '-' .. place) -- a fair one asks three times a second, others every 3 s
-    call('PEXPIRE', line, 10000)
+  if turn ~= '' and state.kind ~= 'done' then -- a caller stops waiting when the work is done
+    enqueue()
   end
-  local left = at.kind and math.max(at.left, 1) or 0
-  if at.kind == 'limited' and kind == 'limited' then -- the first of them to end makes room
-    left = call('ZRANGEBYSCORE', lock, '(' .. now, '+inf', 'WITHSCORES', 'LIMIT', 0, 1)[2] - now
+
+  local left = state.kind and math.max(state.left, 1) or 0
+  if state.set and state.kind == 'limited' and kind == 'limited' then -- the first permit to expire makes room
+    left = call('ZRANGEBYSCORE', lock, '(' .. now(), '+inf', 'WITHSCORES', 'LIMIT', 0, 1)[2] - now()
   end
-  return { 'refused', at.kind and at.value or '', left }
+  return { 'refused', state.kind and state.value or '', left }
 end
 
-if at.kind == 'conflict' then
+-- Several permits may have become free, and every release has named the same waiter. So that
+-- waiter passes the wake-up on.
+local function wakeNextForPermit()
+  if try('EXISTS', queue) ~= 1 then -- an error if the queue is gone and its slot is migrating
+    return
+  end
+  local nextTurn = match(firstWaiters(1)[1] or '', '^limited (.*)$')
+  if nextTurn then
+    try('PUBLISH', queue, nextTurn)
+  end
+end
+
+if state.kind == 'conflict' then
   return { 'conflict' }
 end
-local again = holds(who, at)
-if join ~= '' and not again then
-  return takePart()
-elseif not again and not room() then
+
+local isRetry = isHolder(value, state)
+if join ~= '' and not isRetry then
+  return joinHolder()
+elseif not isRetry and not hasRoom() then
   return refuse()
 end
+
 local last = lastFence()
 if not last then
   return { 'counter' }
-elseif again then
-  prolong(who, at, ttl)
+end
+
+if isRetry then
+  extendHolder(value, state, ttl)
 elseif kind == 'exclusive' then
-  call('SET', lock, who, 'PX', ttl)
+  call('SET', lock, value, 'PX', ttl)
 else
-  add()
+  addHolder()
 end
-call('ZREM', line, place, '-' .. place)
--- Several permits may have become free, and each release has named this one. The line may be gone, and its slot on its way.
-if kind == 'limited' and at.count + 1 < limit and redis.pcall('EXISTS', line) == 1 then
-  local other = match(waiting(1)[1] or '', '^limited (.*)$')
-  if other then
-    redis.pcall('PUBLISH', line, other)
-  end
+
+call('ZREM', queue, ticket, '-' .. ticket)
+if kind == 'limited' and state.count + 1 < limit then
+  wakeNextForPermit()
 end
+
 if join == '' then
-  fence = math.max(micros, last + 1)
-  if kind == 'shared' then
+  fence = math.max(micros(), last + 1)
+  if kind == 'shared' then -- the nodes of a RedLock never give two readers the same token
     fence = fence + (rank - fence) % nodes
   end
   remember(fence)
 end
-return { 'held', fence, last >= micros }
+return { 'held', fence, last >= micros() }

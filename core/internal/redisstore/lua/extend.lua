@@ -1,27 +1,30 @@
--- Gives holders more time, each by itself. It brings back nothing that has ended, and never shortens.
+-- Extends several holds, each independently. It never revives or shortens one.
 --
--- KEYS  the locks, their lines, the fence counter
--- ARGV  for each lock who; the last fence under the holds, ttl in ms
--- Returns "held" if all are, or for each lock {"held"}, {"gone"}, or {"taken"} (by another)
+-- KEYS  the locks, their queues, the fence counter
+-- ARGV  the value of each hold; the greatest token issued under them; TTL in ms
+-- Returns "held" if all are held, or else for each lock {"held"}, {"gone"} or {"taken"}
 local n, counter = (#KEYS - 1) / 2, KEYS[#KEYS]
 local fence, ttl = ARGV[n + 1], ARGV[n + 2]
-local lock, line
+local lock, queue
 -- include remember.lua
 -- include common.lua
 
-local answers, held = {}, 0
+local replies, held = {}, 0
 for i = 1, n do
   lock = KEYS[i]
-  local who = ARGV[i]
-  local at = redis.pcall('GET', lock) == who and { value = who } or look() -- nearly always it is one holder's
-  if holds(who, at) then
-    prolong(who, at, ttl)
-    answers[i], held = { 'held' }, held + 1
+  local value = ARGV[i]
+
+  -- Nearly always the caller is the only holder, and one GET shows it.
+  local state = try('GET', lock) == value and { value = value } or readLock()
+  if isHolder(value, state) then
+    extendHolder(value, state, ttl)
+    replies[i], held = { 'held' }, held + 1
   else
-    answers[i] = { missing(at) }
+    replies[i] = { lossReason(state) }
   end
 end
+
 if held > 0 then
   remember(fence)
 end
-return held == n and 'held' or answers
+return held == n and 'held' or replies

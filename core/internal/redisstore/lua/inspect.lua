@@ -1,24 +1,29 @@
--- Tells who holds a lock, or takes it from whoever does.
+-- Reports the holders and waiters of a lock, or deletes the lock.
 --
--- KEYS  the lock, its line, the fence counter
--- ARGV  from the fourth on: "force" to take it away; how many holders to tell of at most, and how many who wait
--- Returns {how many wait, {the places of the first}, and for each holder its value and the ms left}, or {"conflict"}
-local lock, line, counter = KEYS[1], KEYS[2], KEYS[3]
+-- KEYS  the lock, its queue, the fence counter
+-- ARGV  4 "force" to delete the lock; 5, 6 the maximum number of holders and of waiters to list
+-- Returns {number of waiters, {first tickets}, then each holder's value and remaining ms}, or {"conflict"}
+local lock, queue, counter = KEYS[1], KEYS[2], KEYS[3]
 -- include common.lua
-local at = look()
-if at.kind == 'conflict' then
+local state = readLock()
+if state.kind == 'conflict' then
   return { 'conflict' }
 elseif ARGV[4] == 'force' then
   call('DEL', lock)
-  redis.pcall('PUBLISH', line, '')
+  try('PUBLISH', queue, '')
   return { 0 }
 end
-local report = { #waiting(-1), waiting(ARGV[6]) }
-if at.set and at.count > 0 then
-  for _, text in ipairs(call('ZRANGEBYSCORE', lock, '(' .. now, '+inf', 'WITHSCORES', 'LIMIT', 0, ARGV[5])) do
-    report[#report + 1] = #report % 2 == 1 and text - now or text
+
+local tickets = firstWaiters(ARGV[6])
+local report = { #firstWaiters(-1), tickets }
+
+if state.set and state.count > 0 then
+  local holders = call('ZRANGEBYSCORE', lock, '(' .. now(), '+inf', 'WITHSCORES', 'LIMIT', 0, ARGV[5])
+  for i = 1, #holders, 2 do
+    report[i + 2], report[i + 3] = holders[i], holders[i + 1] - now()
   end
-elseif at.kind then
-  report[3], report[4] = at.kind == 'foreign' and '' or brief(at.value), at.left -- another's string may be large, and is nobody's business
+elseif state.kind then
+  -- Another library's value may be large or secret.
+  report[3], report[4] = state.kind == 'foreign' and '' or withoutResult(state.value), state.left
 end
 return report

@@ -1,63 +1,78 @@
--- Ends a hold, and a place in line. The first who waits is told that it is his turn.
+-- Ends a hold, removes the caller from the queue, and wakes the first waiter.
 --
--- KEYS  the lock, its line, the fence counter
--- ARGV  who, the last fence under the hold, for how many ms others are kept out, and if they are needed: "exclusive <turn>", as in line;
---       what is to keep others out, for the work is done; 1 if also when the hold has ended
--- Returns {"held", "gone" or "taken" (by another); 1 if somebody waits}
+-- KEYS  the lock, its queue, the fence counter
+-- ARGV  1 the hold's value; 2 the last token issued under it; 3 for how many ms to keep the key;
+--       optionally 4 the caller's ticket; 5 the "done" value to store; 6 "1" to store it even if the
+--       hold has ended
+-- Returns {"held", "gone" or "taken"; 1 if others wait}, or just "held"
 --
--- Each way begins with a command that a full server still allows, for then it allows what follows as well.
+-- Every path begins with a write that a full server allows, because it then allows the rest too.
 local n, counter = (#KEYS - 1) / 2, KEYS[#KEYS]
 -- include remember.lua
 if n > 1 then
 -- include release_many.lua
 end
 
-local lock, line = KEYS[1], KEYS[2]
-local who, fence, keep, place, done, late = ARGV[1], ARGV[2], ARGV[3], ARGV[4] or '', ARGV[5] or '', ARGV[6] == '1'
-local alone = redis.pcall('GET', lock) == who -- as nearly always
-if alone and done == '' then
+local lock, queue = KEYS[1], KEYS[2]
+local value, fence, keep = ARGV[1], ARGV[2], ARGV[3]
+local ticket, done, late = ARGV[4] or '', ARGV[5] or '', ARGV[6] == '1'
+
+-- The usual case, one holder and no waiter, returns before the shared code is even defined.
+local isOnlyHolder = redis.pcall('GET', lock) == value
+if isOnlyHolder and done == '' then
   redis.call('DEL', lock)
-elseif alone then
+elseif isOnlyHolder then
   redis.call('PEXPIRE', lock, keep)
   redis.call('SET', lock, done, 'PX', keep)
 end
-if alone and redis.call('EXISTS', line) == 0 then
+if isOnlyHolder and redis.call('EXISTS', queue) == 0 then
   remember(fence)
   return 'held'
 end
 
 -- include common.lua
-local answer, free = 'held', true -- free: others may have the key now, or learn that the work is done
-if not alone then
-  local at = look()
-  local again = done ~= '' and (done == at.value or at.done and call('ZSCORE', lock, done)) -- the same release has come before
-  if holds(who, at) then
-    call('ZREMRANGEBYSCORE', lock, -now, now)
-    free = at.count == 1 or at.kind == 'limited' or at.value == who -- the rest may end sooner than whoever waits was told
+
+-- changed: waiters may get the key now, or learn that the work is done.
+local reply, changed = 'held', true
+if not isOnlyHolder then
+  local state = readLock()
+  local isRetry = done ~= '' and (done == state.value or state.done and call('ZSCORE', lock, done))
+
+  if isHolder(value, state) then
+    dropExpiredHolders()
+
+    -- If this holder was the last to expire, the others end sooner than waiters were told.
+    changed = state.count == 1 or state.kind == 'limited' or state.value == value
     if done ~= '' then
-      call('ZADD', lock, -(now + keep), done)
-      prolong(done, {}, keep)
+      call('ZADD', lock, -(now() + keep), done)
+      extendKey(keep)
     end
-    call('ZREM', lock, who) -- last: where a slot leaves, a key that is gone cannot be touched any more
-  elseif late and (not at.kind or at.kind == 'done') then -- where another has done the work as well, his answer stays
-    keep = math.max(keep, at.left or 0)
+    call('ZREM', lock, value) -- last: while a slot migrates, a key that is gone cannot be touched
+  elseif late and (not state.kind or state.kind == 'done') then
+    -- If another caller has completed the work too, its result stays.
+    keep = math.max(keep, state.left or 0)
     call('PEXPIRE', lock, keep)
-    call('SET', lock, at.kind and at.value or done, 'PX', keep)
-  elseif not again then
-    answer = missing(at)
-    free = at.set and not at.kind and call('DEL', lock) == 1 -- the time of all in it was over, and nobody has told
+    call('SET', lock, state.kind and state.value or done, 'PX', keep)
+  elseif not isRetry then
+    -- A set whose holders have all expired frees the key without a wake-up, so send one now.
+    reply = lossReason(state)
+    changed = state.set and not state.kind and call('DEL', lock) == 1
   end
 end
 remember(fence)
 
-local left = call('ZREM', line, place, '-' .. place) > 0
-local first = waiting(1)[1]
-if first and (free or left) then
-  -- It is his turn, for a second: he may be dead. All may come to learn that the work is done, and readers always.
-  if (call('ZSCORE', line, '-' .. first) or 0) + 0 < -(now + 1000) then
-    redis.pcall('ZADD', line, -(now + 1000), '-' .. first)
+local leftQueue = call('ZREM', queue, ticket, '-' .. ticket) > 0
+local first = firstWaiters(1)[1]
+if first and (changed or leftQueue) then
+  -- The first waiter has one second to respond, because its process may have died.
+  local heartbeat = -(now() + 1000)
+  if tonumber(call('ZSCORE', queue, '-' .. first) or 0) < heartbeat then
+    try('ZADD', queue, heartbeat, '-' .. first)
   end
+
+  -- An empty message wakes everybody: all readers can enter, and all can learn that work is done.
+  -- Without the right to publish, waiters poll.
   local kind, turn = match(first, '^(%a+) (.*)$')
-  redis.pcall('PUBLISH', line, (done ~= '' or kind == 'shared') and '' or turn) -- who may not publish does without
+  try('PUBLISH', queue, (done ~= '' or kind == 'shared') and '' or turn)
 end
-return { answer, first and 1 or 0 }
+return { reply, first and 1 or 0 }

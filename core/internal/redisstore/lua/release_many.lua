@@ -1,20 +1,23 @@
--- Frees those of several locks that are their one holder's, and for which nobody waits. The others are left as they are, and are to be
--- released singly: nothing that can fail comes after a lock is freed, for the error would concern all of them.
+-- Frees those of several locks that have one holder and no waiter. The others are left unchanged
+-- and must be released singly: an error would concern the whole batch, so nothing that can fail may
+-- follow the first deletion.
 --
--- KEYS  the locks, their lines, the fence counter
--- ARGV  for each lock who; the last fence under the holds
--- Returns "held" if all are freed, or for each lock {"held"} or {"singly"}
-local found = redis.call('MGET', unpack(KEYS, 1, n))
-local awaited = redis.call('EXISTS', unpack(KEYS, n + 1, 2 * n)) > 0
-local free, answers, held, singly = {}, {}, { 'held' }, { 'singly' }
+-- KEYS  the locks, their queues, the fence counter
+-- ARGV  the value of each hold; the greatest token issued under them
+-- Returns "held" if all are freed, or else for each lock {"held"} or {"singly"}
+local values = redis.call('MGET', unpack(KEYS, 1, n))
+local anyQueue = redis.call('EXISTS', unpack(KEYS, n + 1, 2 * n)) > 0
+
+local free, replies, held, singly = {}, {}, { 'held' }, { 'singly' }
 for i = 1, n do
-  answers[i] = singly
-  if found[i] == ARGV[i] and not (awaited and redis.call('EXISTS', KEYS[n + i]) == 1) then
-    answers[i], free[#free + 1] = held, KEYS[i]
+  replies[i] = singly
+  if values[i] == ARGV[i] and not (anyQueue and redis.call('EXISTS', KEYS[n + i]) == 1) then
+    replies[i], free[#free + 1] = held, KEYS[i]
   end
 end
+
 if #free > 0 then
   redis.call('DEL', unpack(free))
   remember(ARGV[n + 1])
 end
-return #free == n and 'held' or answers
+return #free == n and 'held' or replies

@@ -1,4 +1,5 @@
--- Remembers the last fence for a week, in case that the clock is set back. What is no number stays, and a full server may refuse.
+-- Saves the last fencing token for a week, in case the clock is set back. A counter that is not a
+-- number is left alone. The write is optional: a full server may refuse it.
 local function remember(fence)
   local last = redis.pcall('GET', counter)
   if not last or (tonumber(last) or math.huge) < tonumber(fence) then
