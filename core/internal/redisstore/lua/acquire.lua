@@ -24,25 +24,64 @@ local function mustYieldTo(other)
   return otherKind == 'exclusive' or fair and otherKind ~= kind
 end
 
+-- Reports whether the caller must yield to any waiter in the queue, up to the score bound.
+--
+-- Waiters only join at the end, so a prefix of the queue that blocks nobody stays that way. A long
+-- search therefore leaves a bookmark, and each waiter is examined once rather than once per call.
+-- The bookmark's score is the negated arrival time in µs. That is below every heartbeat, so other
+-- scripts, including those of older versions, ignore it. It expires with the queue.
+local function isBlocked(bound)
+  local pageSize, bookmark = 16, '~' .. (fair and kind or 'unfair')
+  local after = string.sub(call('ZSCORE', queue, bookmark) or '-0', 2)
+
+  while true do
+    local page = call('ZRANGEBYSCORE', queue, '(' .. after, bound, 'WITHSCORES', 'LIMIT', 0, pageSize)
+    for i = 1, #page, 2 do
+      if mustYieldTo(page[i]) then
+        return true
+      end
+    end
+    if #page < 2 * pageSize then
+      return false
+    end
+
+    after = page[#page]
+    try('ZADD', queue, '-' .. after, bookmark) -- optional: a full server may refuse
+  end
+end
+
+-- Reports whether a permit is left after those that waiters up to the score bound will take.
+local function isPermitLeft(bound)
+  local ahead = call('ZCOUNT', queue, 1, bound)
+  if state.count + ahead < limit then
+    return true
+  end
+
+  local taken = state.count
+  for _, other in ipairs(call('ZRANGEBYSCORE', queue, 1, bound, 'LIMIT', 0, maxLimitChecks)) do
+    if match(other, '^limited') and not isOverLimit(other, taken) then
+      taken = taken + 1
+    end
+  end
+  return taken + math.max(ahead - maxLimitChecks, 0) < limit
+end
+
 local function hasRoom()
   local compatible = not state.kind or state.kind == kind and kind ~= 'exclusive' and not state.done
-  if not compatible then
+  if not compatible or kind == 'limited' and state.count >= limit then
     -- The queue is left alone: a waiter that is late keeps its place while nobody could pass it.
     return false
   end
 
   -- A caller with a token has been granted the hold by another backend, so waiters do not count.
   local respectsQueue = (fair or kind ~= 'exclusive') and fence == 0
-  local ahead = 0
-  for _, other in ipairs(respectsQueue and firstWaiters(-1) or {}) do
-    if other == ticket then
-      break
-    elseif mustYieldTo(other) then
-      return false
-    end
-    ahead = ahead + 1
+  if not respectsQueue or not dropExpiredWaiters() then
+    return true
   end
-  return kind ~= 'limited' or state.count + (fair and ahead or 0) < limit
+
+  local arrival = call('ZSCORE', queue, ticket)
+  local bound = arrival and '(' .. arrival or '+inf'
+  return (kind ~= 'limited' or isPermitLeft(bound)) and not isBlocked(bound)
 end
 
 -- Adds the caller to the set of holders.
@@ -62,26 +101,48 @@ local function addHolder()
   call('PEXPIRE', lock, math.max(ttl, state.left or 0, call('PTTL', lock)))
 end
 
--- Adds the caller beside the holder whose owner is join.
-local function joinHolder()
-  local holders = state.set and call('ZRANGEBYSCORE', lock, '(' .. now(), '+inf') or { state.value }
-  for _, holder in ipairs(holders) do
-    if match(holder, '^latchkit %a+ (%x+) ') == join and kind == state.kind then
-      addHolder()
-      return { 'held', fence }
+local function isJoinTarget(holder)
+  return match(holder, '^latchkit %a+ (%x+) ') == join
+end
+
+-- Reports whether the hold to join is live. A set is not indexed by owner, so the search begins with
+-- the holders that end last: the one to join has usually just been granted or renewed.
+local function joinTargetIsLive()
+  if not state.set then
+    return isJoinTarget(state.value)
+  end
+
+  local pageSize = 32
+  for skipped = 0, state.count - 1, pageSize do
+    local upTo = math.min(skipped + pageSize, state.count)
+    for _, holder in ipairs(call('ZRANGE', lock, -upTo, -skipped - 1)) do
+      if isJoinTarget(holder) then
+        return true
+      end
     end
   end
-  return { lossReason(state) }
+  return false
+end
+
+-- Adds the caller beside the holder whose owner is join.
+local function joinHolder()
+  if kind ~= state.kind or not joinTargetIsLive() then
+    return { lossReason(state) }
+  end
+  addHolder()
+  return { 'held', fence }
 end
 
 -- Queues the caller, or renews its heartbeat.
 local function enqueue()
   if not call('ZSCORE', queue, ticket) then
-    call('ZADD', queue, micros(), ticket)
+    -- Arrival times must grow even if the clock is coarse or has been set back.
+    local latest = tonumber(call('ZRANGE', queue, -1, -1, 'WITHSCORES')[2] or 0)
+    call('ZADD', queue, math.max(micros(), latest + 1), ticket)
   end
 
   -- A fair waiter retries three times a second, any other at least every 3 s.
-  call('ZADD', queue, -(now() + (fair and 1000 or 5000)), '-' .. ticket)
+  call('ZADD', queue, heartbeatScore(fair and 1000 or 5000, kind == 'limited' and limit), '-' .. ticket)
   call('PEXPIRE', queue, 10000)
 end
 
@@ -103,7 +164,7 @@ local function wakeNextForPermit()
   if try('EXISTS', queue) ~= 1 then -- an error if the queue is gone and its slot is migrating
     return
   end
-  local nextTurn = match(firstWaiters(1)[1] or '', '^limited (.*)$')
+  local nextTurn = match(nextWaiter(state.count + 1) or '', '^limited (.*)$')
   if nextTurn then
     try('PUBLISH', queue, nextTurn)
   end
@@ -145,4 +206,4 @@ if join == '' then
   end
   remember(fence)
 end
-return { 'held', fence, last >= micros() }
+return { 'held', fence, last >= micros() or clockIsCoarse or false }

@@ -10,15 +10,43 @@
 --
 --   "<kind> <turn>"   its ticket, scored by its arrival in µs
 --   "-<kind> <turn>"  its heartbeat, scored by the negated time in ms at which the ticket expires
+--
+-- The fraction of a heartbeat's score is the waiter's limit in 4096ths, or 0 if that is unknown.
+-- Older versions neither write nor notice it.
 local call, try, match = redis.call, redis.pcall, string.match
 
 -- The clock -------------------------------------------------------------------------------------
 
-local clock = call('TIME')
+-- Returns the time in ms as the expiry of key minus its TTL, or nil if key has no TTL.
+local function timeByExpiry(key)
+  local expiry = key and try('PEXPIRETIME', key)
+  return type(expiry) == 'number' and expiry > 0 and expiry - call('PTTL', key) or nil
+end
 
--- Returns the server's time in µs.
+local time, clockIsCoarse
+
+-- Returns the server's time in µs. It is read once, and only by scripts that need it, because some
+-- managed services do not let scripts call TIME.
 local function micros()
-  return clock[1] * 1000000 + clock[2]
+  if time then
+    return time
+  end
+
+  local reply = try('TIME')
+  if reply[1] then
+    time = reply[1] * 1000000 + reply[2]
+    return time
+  end
+
+  local ms = timeByExpiry(lock) or timeByExpiry(queue) or timeByExpiry(counter)
+  if not ms then
+    try('SET', counter, 0, 'NX', 'PX', 10000) -- an empty counter, only to have a key with a TTL
+    ms = timeByExpiry(counter) or call('TIME') -- if there is no clock at all, fail with the reason
+  end
+
+  -- Round up, so that a token exceeds those that a client took from TIME in the same millisecond.
+  time, clockIsCoarse = ms * 1000 + 999, true
+  return time
 end
 
 -- Returns the server's time in ms.
@@ -30,7 +58,7 @@ end
 
 -- Returns the lock mode of a value, "done" for completed work, or nil if the value is not ours.
 local function kindOf(value)
-  return match(value, '^latchkit (%a+) ')
+  return match(value, '^latchkit (%a+) ') or match(value, '^completed:') and 'done' -- format 1
 end
 
 local function readSet()
@@ -124,6 +152,39 @@ end
 -- Returns the tickets of the first n live waiters, in order of arrival.
 local function firstWaiters(n)
   return dropExpiredWaiters() and call('ZRANGEBYSCORE', queue, 1, '+inf', 'LIMIT', 0, n) or {}
+end
+
+local limitScale = 4096
+
+-- Returns the heartbeat score of a waiter that expires in ms. limit may be nil.
+local function heartbeatScore(ms, limit)
+  return -(now() + ms + (limit and limit < limitScale and limit / limitScale or 0))
+end
+
+-- Returns the limit of a waiter for a permit, or nil if it is unknown.
+local function limitOf(ticket)
+  local limit = -(call('ZSCORE', queue, '-' .. ticket) or 0) % 1 * limitScale
+  return limit > 0 and limit or nil
+end
+
+-- Callers of one key rarely disagree on the limit, so only this many waiters are checked for it.
+local maxLimitChecks = 16
+
+-- Reports whether a waiter's own limit excludes it while this many permits are taken.
+local function isOverLimit(ticket, taken)
+  return match(ticket, '^limited') and (limitOf(ticket) or math.huge) <= taken
+end
+
+-- Returns the ticket to wake while this many permits are taken: the first that can succeed, or else
+-- the first. It returns nil if nobody waits.
+local function nextWaiter(taken)
+  local tickets = firstWaiters(taken > 0 and maxLimitChecks or 1)
+  for _, ticket in ipairs(tickets) do
+    if taken == 0 or not isOverLimit(ticket, taken) then
+      return ticket
+    end
+  end
+  return tickets[1]
 end
 
 -- The fence counter -----------------------------------------------------------------------------

@@ -15,7 +15,7 @@ elseif ARGV[4] == 'force' then
 end
 
 local tickets = firstWaiters(ARGV[6])
-local report = { #firstWaiters(-1), tickets }
+local report = { call('ZCOUNT', queue, 1, '+inf'), tickets }
 
 if state.set and state.count > 0 then
   local holders = call('ZRANGEBYSCORE', lock, '(' .. now(), '+inf', 'WITHSCORES', 'LIMIT', 0, ARGV[5])

@@ -33,13 +33,15 @@ end
 -- include common.lua
 
 -- changed: waiters may get the key now, or learn that the work is done.
-local reply, changed = 'held', true
+local reply, changed, permitsTaken = 'held', true, 0
 if not isOnlyHolder then
   local state = readLock()
   local isRetry = done ~= '' and (done == state.value or state.done and call('ZSCORE', lock, done))
+  permitsTaken = state.kind == 'limited' and state.count or 0
 
   if isHolder(value, state) then
     dropExpiredHolders()
+    permitsTaken = math.max(permitsTaken - 1, 0)
 
     -- If this holder was the last to expire, the others end sooner than waiters were told.
     changed = state.count == 1 or state.kind == 'limited' or state.value == value
@@ -62,10 +64,10 @@ end
 remember(fence)
 
 local leftQueue = call('ZREM', queue, ticket, '-' .. ticket) > 0
-local first = firstWaiters(1)[1]
+local first = nextWaiter(permitsTaken)
 if first and (changed or leftQueue) then
   -- The first waiter has one second to respond, because its process may have died.
-  local heartbeat = -(now() + 1000)
+  local heartbeat = heartbeatScore(1000, limitOf(first))
   if tonumber(call('ZSCORE', queue, '-' .. first) or 0) < heartbeat then
     try('ZADD', queue, heartbeat, '-' .. first)
   end

@@ -62,7 +62,7 @@ local function acquire()
   write(value, math.max(left or 0, ttl))
   fence = math.max(micros(), last + 1)
   remember(fence)
-  return { 'held', fence, fence > micros() }
+  return { 'held', fence, fence > micros() or clockIsCoarse or false }
 end
 
 local function extend()
