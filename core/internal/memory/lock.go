@@ -2,166 +2,180 @@ package memory
 
 import (
 	"bytes"
-	"slices"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/internal/schedule"
 )
 
-const (
-	// heartbeat is after how much silence those behind a fair waiter pass it over, for it has died as far as anybody knows.
-	heartbeat = time.Second
-	// forgotten is after how much silence a waiter's place is lost. One that is not fair asks every 3 s.
-	forgotten = 5 * time.Second
-)
-
-// lock is what is known of one key.
+// lock is the state of one key. All its holders have the same lock mode.
 type lock struct {
 	name    string
-	holders []claim // all of one kind
-	line    []claim // who waits, in order of arrival
-	done    *claim  // who has completed the work, and keeps others out
+	holders claimSet
+	queue   *waitQueue // nil until somebody waits
+	done    *claim     // the completion that excludes new holders, or nil; never modified
 
-	schedule.Place // when some of this will have run out
+	schedule.Place // when the lock is next checked for expired claims
 }
 
-// claim is what somebody holds, or waits for, until a moment.
-type claim struct {
-	driver.Hold
-	until  time.Time
-	result []byte // of the work, when it is done
+func (l *lock) waiters() int {
+	if l.queue == nil {
+		return 0
+	}
+	return l.queue.len()
 }
 
-// age drops what has run out.
-func (l *lock) age(now time.Time) {
-	over := func(c claim) bool { return !now.Before(c.until) }
-	l.holders = slices.DeleteFunc(l.holders, over)
-	l.line = slices.DeleteFunc(l.line, over)
-	if l.done != nil && over(*l.done) {
+func (l *lock) dropExpired(now time.Time) {
+	for c := l.holders.expired(now); c != nil; c = l.holders.expired(now) {
+		l.holders.remove(c)
+	}
+	for l.waiters() > 0 && l.queue.expired(now) != nil {
+		l.queue.dequeue(l.queue.expired(now).Turn)
+	}
+	if l.done != nil && !now.Before(l.done.deadline) {
 		l.done = nil
 	}
 }
 
-// admits tells whether h fits beside the holders and those who come first.
+// admits reports whether h fits beside the holders and behind earlier waiters.
 func (l *lock) admits(h driver.Hold, now time.Time) bool {
-	if l.done != nil || len(l.holders) > 0 && l.holders[0].Kind != h.Kind {
+	holder := l.holders.first(earliestFirst)
+	if l.done != nil || holder != nil && holder.Kind != h.Kind {
 		return false
 	}
-	taken, room := len(l.holders), 1
-	if h.Kind == driver.Limited {
-		room = h.Limit
+
+	holders := l.holders.len()
+	if h.Kind == driver.Exclusive && holders > 0 || h.Kind == driver.Limited && holders >= h.Limit {
+		return false
 	}
-	for _, w := range l.line {
-		switch {
-		case w.Turn == h.Turn, h.Fence > 0: // or another store has let it pass
-			return h.Kind == driver.Shared || taken < room
-		case !w.waits(now):
-		case h.Fair && w.Kind == h.Kind:
-			taken++ // it goes first; readers go together
-		case h.Fair, h.Kind != driver.Exclusive && w.Kind == driver.Exclusive:
-			return false // those who keep coming must not keep out one who needs the key for himself
-		}
-	}
-	return h.Kind == driver.Shared || taken < room
+
+	// A hold with a token has been granted by another backend, so waiters do not count.
+	return l.waiters() == 0 || h.Fence > 0 || !l.queue.blocks(h, holders, now)
 }
 
-// waits tells whether those behind w let it go first.
-func (c *claim) waits(now time.Time) bool {
-	return !c.Fair || c.until.Sub(now) > forgotten-heartbeat
+func (l *lock) addHolder(h driver.Hold, deadline time.Time) {
+	l.holders.add(&claim{Hold: h, id: h.Owner, deadline: deadline})
 }
 
-// stand keeps h's place in line, or gives it the last.
-func (l *lock) stand(h driver.Hold, now time.Time) {
-	if h.Turn == "" {
-		return
+// extend makes a holder last at least h.TTL from now.
+func (l *lock) extend(holder *claim, h driver.Hold, now time.Time) {
+	holder.Fence = max(holder.Fence, h.Fence)
+	if deadline := now.Add(h.TTL); deadline.After(holder.deadline) {
+		l.holders.setDeadline(holder, deadline)
 	}
-	i := slices.IndexFunc(l.line, func(w claim) bool { return w.Turn == h.Turn })
-	if i < 0 {
-		i, l.line = len(l.line), append(l.line, claim{Hold: h})
+}
+
+func (l *lock) enqueue(h driver.Hold, deadline time.Time) {
+	if l.queue == nil {
+		l.queue = new(waitQueue)
 	}
-	l.line[i].until = now.Add(forgotten)
+	l.queue.enqueue(h, deadline)
 }
 
-func (l *lock) leave(turn string) (left bool) {
-	before := len(l.line)
-	l.line = slices.DeleteFunc(l.line, func(w claim) bool { return w.Turn == turn })
-	return len(l.line) < before
-}
+func (l *lock) dequeue(turn string) bool { return l.waiters() > 0 && l.queue.dequeue(turn) }
 
-// next tells whether somebody may have the key, or learn that it is completed, and whose turn it is: "" when it is anybody's.
-func (l *lock) next(now time.Time) (turn string, free bool) {
-	if len(l.holders) > 0 && l.holders[0].Kind == driver.Exclusive {
+// nextTurn returns the turn to wake, which is "" for everybody. It reports false if no waiter can
+// get the key or learn that the work is done.
+func (l *lock) nextTurn(now time.Time) (turn string, ok bool) {
+	if holder := l.holders.first(earliestFirst); holder != nil && holder.Kind == driver.Exclusive {
 		return "", false
 	}
-	first := slices.IndexFunc(l.line, func(w claim) bool { return w.waits(now) })
-	if first >= 0 && l.done == nil && l.line[first].Kind == driver.Exclusive {
-		turn = l.line[first].Turn
+	if l.done != nil || l.waiters() == 0 {
+		return "", true
 	}
-	return turn, true
+
+	// Only readers enter together. Waking all waiters for one permit would cost a call for each.
+	if next := l.queue.next(l.holders.len(), now); next != nil && next.Kind != driver.Shared {
+		return next.Turn, true
+	}
+	return "", true
 }
 
-func (l *lock) holder(owner string) *claim {
-	if i := slices.IndexFunc(l.holders, func(c claim) bool { return c.Owner == owner }); i >= 0 {
-		return &l.holders[i]
-	}
-	return nil
-}
+// release ends h and stores the completion that after asks for. It reports whether waiters are
+// affected.
+func (l *lock) release(h driver.Hold, after driver.After, now time.Time) (changed bool, err error) {
+	deadline := now.Add(after.Keep)
 
-func (c *claim) extend(h driver.Hold, now time.Time) {
-	c.Fence = max(c.Fence, h.Fence)
-	if until := now.Add(h.TTL); until.After(c.until) {
-		c.until = until
-	}
-}
-
-// end takes away h's hold, keeps what after asks for, and tells whether that has changed anything.
-func (l *lock) end(h driver.Hold, after driver.After, now time.Time) (ended bool, err error) {
-	switch {
-	case l.holder(h.Owner) != nil:
-	case l.done != nil && l.done.Owner == h.Owner: // the same call again
+	switch holder := l.holders.find(h.Owner); {
+	case holder != nil:
+		l.holders.remove(holder)
+	case l.done != nil && l.done.Owner == h.Owner: // a retry of the same call
 		return false, nil
-	case !after.Late || len(l.holders) > 0:
-		return false, l.lost()
-	case l.done != nil: // another has done the work as well, and his answer stays
-		done := *l.done // a Copy shares it
-		done.extend(driver.Hold{TTL: after.Keep}, now)
-		l.done = &done
+	case !after.Late || l.holders.len() > 0:
+		return false, l.lossError()
+	case l.done != nil:
+		// Another owner has completed the work too, and its result stays.
+		if deadline.After(l.done.deadline) {
+			l.done = &claim{Hold: l.done.Hold, deadline: deadline, result: l.done.result}
+		}
 		return false, nil
 	}
-	l.holders = slices.DeleteFunc(l.holders, func(c claim) bool { return c.Owner == h.Owner })
-	until := now.Add(after.Keep)
-	if after.Keep > 0 && (l.done == nil || until.After(l.done.until)) {
-		l.done = &claim{h, until, bytes.Clone(after.Result)}
+
+	if after.Keep > 0 && (l.done == nil || deadline.After(l.done.deadline)) {
+		l.done = &claim{Hold: h, deadline: deadline, result: bytes.Clone(after.Result)}
 	}
 	return true, nil
 }
 
-// lost is the error of who has no hold although he thinks so.
-func (l *lock) lost() error {
-	if len(l.holders) > 0 || l.done != nil {
+// lossError returns the error for a caller that is not a holder.
+func (l *lock) lossError() error {
+	if l.holders.len() > 0 || l.done != nil {
 		return driver.ErrTaken
 	}
 	return driver.ErrGone
 }
 
+// refusal describes what excludes h.
 func (l *lock) refusal(h driver.Hold, now time.Time) error {
-	busy := &driver.NotAcquiredError{Key: h.Key.Name}
-	var by *claim
-	for i := range l.holders { // of readers the last to go, of others the first
-		if c := &l.holders[i]; by == nil || c.until.After(by.until) == (c.Kind == driver.Shared) {
-			by = c
-		}
+	refusal := &driver.NotAcquiredError{Key: h.Key.Name}
+
+	obstacle := l.holders.first(earliestFirst)
+	switch {
+	case obstacle != nil && obstacle.Kind == driver.Shared: // all readers must leave
+		obstacle = l.holders.first(latestFirst)
+	case obstacle == nil && l.done != nil:
+		obstacle = l.done
+		refusal.Completed, refusal.Result = true, bytes.Clone(l.done.result)
+	case obstacle == nil: // only earlier waiters
+		return refusal
 	}
-	if by == nil && l.done != nil {
-		by, busy.Completed, busy.Result = l.done, true, bytes.Clone(l.done.result)
-	}
-	if by != nil { // else only waiters go first
-		busy.RetryAfter, busy.Fingerprint, busy.Note = by.until.Sub(now), by.Fingerprint, by.Note
-	}
-	return busy
+
+	refusal.RetryAfter = obstacle.deadline.Sub(now)
+	refusal.Fingerprint, refusal.Note = obstacle.Fingerprint, obstacle.Note
+	return refusal
 }
 
-func (c *claim) shown(now time.Time) driver.Holder {
-	return driver.Holder{Label: c.Label, Note: c.Note, Since: c.Since, Remaining: c.until.Sub(now), Fence: c.Fence, Count: 1}
+// describe fills in what Inspect reports about the lock.
+func (l *lock) describe(info *driver.Info, now time.Time) {
+	info.Held, info.Waiters = l.holders.len() > 0, l.waiters()
+	if info.Waiters > 0 {
+		for _, w := range l.queue.head(driver.MostInLine) {
+			info.Line = append(info.Line, driver.ReadTurn(w.Turn))
+		}
+	}
+
+	holders := byArrival(l.holders.all())
+	if l.done != nil && !info.Held {
+		info.Completed, info.Answer = true, len(l.done.result)
+		holders = []*claim{l.done}
+	}
+	for _, c := range holders {
+		info.Kind = c.Kind
+		info.Holders = append(info.Holders, driver.Holder{
+			Label: c.Label, Note: c.Note, Since: c.Since, Remaining: c.deadline.Sub(now), Fence: c.Fence, Count: 1,
+		})
+	}
+}
+
+func (l *lock) clone() *lock {
+	twin := &lock{name: l.name, done: l.done}
+	for _, c := range byArrival(l.holders.all()) {
+		twin.addHolder(c.Hold, c.deadline)
+	}
+	if l.waiters() > 0 {
+		for _, w := range byArrival(l.queue.all()) {
+			twin.enqueue(w.Hold, w.deadline)
+		}
+	}
+	return twin
 }

@@ -17,7 +17,7 @@ func TestConformance(t *testing.T) {
 	drivertest.Run(t, func(*testing.T) driver.Backend { return memory.New() })
 }
 
-func TestWhatIsOverIsFreedWithoutBeingAskedFor(t *testing.T) {
+func TestStore_FreesExpiredLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := memory.New()
 		hold := func(name string) driver.Hold {
@@ -40,7 +40,7 @@ func TestWhatIsOverIsFreedWithoutBeingAskedFor(t *testing.T) {
 		time.Sleep(2 * time.Hour)
 		synctest.Wait()
 		if left := heap(); left-empty > (full-empty)/20 {
-			t.Errorf("%d KB for all of them, %d KB when they are over", (full-empty)>>10, (left-empty)>>10)
+			t.Errorf("%d KB for all of them, %d KB after they have expired", (full-empty)>>10, (left-empty)>>10)
 		}
 		runtime.KeepAlive(store)
 	})
@@ -63,6 +63,26 @@ func BenchmarkAcquireRelease(b *testing.B) {
 		}
 		if _, err := store.Release(b.Context(), h, driver.After{}); err != nil {
 			b.Fatal(err)
+		}
+	}
+}
+
+// The cost of a call should not depend on the number of holders or waiters.
+func BenchmarkCrowdedKey(b *testing.B) {
+	for _, n := range []int{1000, 10_000} {
+		for _, kind := range []driver.Kind{driver.Shared, driver.Limited} {
+			b.Run(fmt.Sprint(kind, "/", n), func(b *testing.B) {
+				store := memory.New()
+				h := driver.Hold{Key: driver.Key{Name: "k"}, Kind: kind, Limit: n / 2, Fair: true, TTL: time.Hour}
+				for i := range n + 1 { // half of the callers wait if the mode is Limited
+					h.Owner, h.Turn = fmt.Sprint(i), fmt.Sprint(i)
+					store.Acquire(b.Context(), h)
+				}
+				for b.Loop() {
+					store.Acquire(b.Context(), h)
+					store.Release(b.Context(), h, driver.After{})
+				}
+			})
 		}
 	}
 }
