@@ -26,8 +26,8 @@ import (
 //   - A T that JSON cannot carry, such as a struct without exported fields, is [ErrInvalidOption]
 //     before fn runs.
 //   - A value that JSON cannot carry or would change (NaN, a cycle, data in an unexported field, an
-//     integer in an interface that float64 cannot hold, more than 16 MiB) is returned as fn
-//     produced it, together with an error. The work counts as done: later callers get a
+//     integer in an interface that float64 cannot hold, more than 16 MiB or than Redis accepts) is
+//     returned together with an error. The work counts as done: later callers get a
 //     [*NotAcquiredError] with Completed set, and no value.
 //
 // fn may run again if its process dies before the value is stored, if Redis loses its data, or
@@ -64,7 +64,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 		}
 
 		// If the backend is unavailable, the engine keeps trying to store the result.
-		if completeErr := lease.Complete(ctx, result, keep); errors.Is(completeErr, ErrLost) {
+		if completeErr := lease.Complete(ctx, result, keep); isAny(completeErr, ErrLost, driver.ErrResultDropped) {
 			return errors.Join(err, completeErr)
 		}
 		return err
