@@ -1,89 +1,196 @@
 package core
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/latchkit/latchkit/internal/plain"
 )
 
-// Pauses of Lead: after the backend could not serve, and after fn has failed. They double, up to a bound, and have
-// jitter; a run that lasted longer than the greatest pause begins anew with the least.
 const (
-	leadPause    = 100 * time.Millisecond
-	leadPauseMax = 10 * time.Second
-	failPause    = time.Second
-	failPauseMax = time.Minute
+	// The bounds of Lead's backoff after Acquire has failed.
+	minCampaignBackoff = 100 * time.Millisecond
+	maxCampaignBackoff = 10 * time.Second
+
+	// The bounds of Lead's backoff after the leader's function has failed.
+	minRestartBackoff = time.Second
+	maxRestartBackoff = time.Minute
+
+	// deniedTimeout is how long Lead waits for rotated credentials to become valid.
+	deniedTimeout = time.Minute
 )
 
-// Lead runs fn under the lock of key, in one of the processes that call it; the others stand by. When the one that leads
-// dies, loses its lease or cannot reach the backend, another takes over within the TTL and one poll.
+// Lead is leader election: it runs fn under the lock of key in one of the processes that call it,
+// while the others stand by. If the leader dies, loses its lease or cannot reach the backend, a
+// standby takes over within the TTL and one poll.
 //
-// fn's context ends before the lease can, so no other runs fn while it is alive; fn must return then, and does not run
-// here again before it has. While a fallback stands in for the store, each process has a leader. Lead returns
+// The context of fn ends before the lease does, and fn must return then. Lead does not start fn
+// again before it has returned. While a fallback grants local locks, every process has a leader.
 //
-//   - nil when fn has returned nil while its lease was held: the work is done. Others that stand by go on and run fn in
-//     their turn. A nil that comes after the loss does not count, for fn may have stopped because of it.
-//   - ctx's error when ctx has ended, joined with fn's last error if it has one.
-//   - at once what no waiting would mend: ErrInvalidKey, ErrInvalidOption, ErrConflict, ErrDenied, ErrClosed,
-//     ErrNoLocker.
+// Lead returns:
 //
-// While the backend is away Lead goes on asking, as any waiter does, for as long as it takes. After an error
-// of fn it gives the key back and stands by again, after a pause that grows from 1 s to 1 min when it fails each time;
-// wrap fn to log its errors. A key that is kept after ReleaseAfter is waited for. A panic in fn passes through, and
-// releases. opts are those of Acquire; WithWait has no effect.
+//   - nil when fn has returned nil while its lease was held. A standby then runs fn in its turn. A
+//     nil that comes after the lease was lost does not count, because fn may have stopped early.
+//   - the error of ctx when ctx ends, joined with the last error of fn if there is one.
+//   - [ErrClosed] as soon as the engine is closed and fn has returned.
+//   - [ErrInvalidKey], [ErrInvalidOption], [ErrConflict] or [ErrNoLocker] at once.
+//   - [ErrDenied] if the backend denies the very first attempt, or all attempts for a minute.
+//     Shorter periods, as during a rotation of credentials, are logged and retried.
+//
+// While the backend is unavailable, Lead retries without a limit. If fn returns an error, Lead
+// releases the key and stands by again after a backoff that grows from 1 s to 1 min; wrap fn to log
+// its errors. If fn panics, the key is released and the panic continues. Lead waits for a cooldown
+// of [Lease.ReleaseAfter] to end.
+//
+// The options are those of [Locks.Acquire], except that [WithWait] has no effect.
 func Lead(ctx context.Context, l Locker, key string, fn func(ctx context.Context) error, opts ...Option) error {
-	opts = append(slices.Clip(opts), WithWait(Forever))
-	var last error                     // of fn
-	var refused, failing time.Duration // the latest pauses: after an Acquire that failed, and after fn has
+	c := &candidate{
+		locker:          l,
+		key:             key,
+		work:            fn,
+		campaignBackoff: leadBackoff{min: minCampaignBackoff, max: maxCampaignBackoff},
+		restartBackoff:  leadBackoff{min: minRestartBackoff, max: maxRestartBackoff},
+	}
+	c.opts = append(slices.Clip(opts), watchClose(&c.closing), func(s *settings) { c.logger = s.logger })
+
 	for {
-		var began time.Time
-		var own error // fn's
-		led, lost := false, false
-		err := Do(ctx, l, key, func(work context.Context) error {
-			began, led = time.Now(), true
-			own = fn(work)
-			lost = work.Err() != nil && ctx.Err() == nil
-			return own
-		}, opts...)
-		lost = lost || led && errors.Is(err, ErrLost) && !errors.Is(own, ErrLost) // as only the release has found
-		var pause time.Duration
-		switch {
-		case lost:
-			refused, pause = 0, leadPause // others may come first
-		case led && err == nil:
-			return nil
-		case led:
-			if time.Since(began) > failPauseMax {
-				failing = 0
-			}
-			last, refused, failing = err, 0, min(max(2*failing, failPause), failPauseMax)
-			pause = jitter(failing)
-		case ctx.Err() != nil:
-		case hopeless(err):
+		delay, finished, err := c.campaign(ctx)
+		if finished {
 			return err
-		default:
-			refused = min(max(2*refused, leadPause), leadPauseMax)
-			pause = jitter(refused)
 		}
+
 		select {
-		case <-time.After(pause):
+		case <-time.After(delay):
+		case <-c.closing:
+			return c.stopError(ErrClosed)
 		case <-ctx.Done():
-			err := fmt.Errorf("latchkit: lead %q: %w", key, ctx.Err())
-			if last != nil && !errors.Is(last, ctx.Err()) {
-				err = errors.Join(err, last)
-			}
-			return err
+		}
+		if ctx.Err() != nil {
+			return c.stopError(ctx.Err())
 		}
 	}
 }
 
-// hopeless tells whether trying again would bring the same.
-func hopeless(err error) bool {
-	return !errors.Is(err, ErrUnavailable) && isAny(err, ErrInvalidKey, ErrInvalidOption, ErrConflict, ErrDenied, ErrClosed, ErrNoLocker)
+// A candidate is the state of one call of Lead.
+type candidate struct {
+	locker Locker
+	key    string
+	work   func(context.Context) error
+	opts   []Option
+
+	// Set by the engine behind locker at each Acquire, and nil if there is none.
+	closing <-chan struct{}
+	logger  *slog.Logger
+
+	campaigned      bool      // an attempt has been made
+	deniedSince     time.Time // zero unless the latest attempt was denied
+	lastWorkErr     error
+	campaignBackoff leadBackoff
+	restartBackoff  leadBackoff
 }
 
-// jitter keeps those who stand by from coming all at once.
-func jitter(pause time.Duration) time.Duration { return pause/2 + rand.N(pause/2+1) }
+// campaign waits for the lock and runs the work. It returns either the delay before the next
+// campaign, or finished and the result of Lead.
+func (c *candidate) campaign(ctx context.Context) (delay time.Duration, finished bool, err error) {
+	// The first attempt does not wait. That tells credentials that never worked from credentials
+	// that become stale while this process stands by.
+	first, wait := !c.campaigned, Forever
+	if first {
+		c.campaigned, wait = true, 0
+	}
+
+	var elected time.Time
+	var workErr error
+	var interrupted bool
+	err = Do(ctx, c.locker, c.key, func(leaseCtx context.Context) error {
+		elected = time.Now()
+		workErr = c.work(leaseCtx)
+		interrupted = leaseCtx.Err() != nil && ctx.Err() == nil
+		return workErr
+	}, append(slices.Clip(c.opts), WithWait(wait))...)
+
+	if elected.IsZero() {
+		if ctx.Err() != nil {
+			return 0, true, c.stopError(ctx.Err())
+		}
+		if c.isFinal(err, first) {
+			return 0, true, err
+		}
+		return c.delayAfterFailedAcquire(ctx, err, first), false, nil
+	}
+
+	c.deniedSince = time.Time{}
+	c.campaignBackoff.reset()
+
+	// An ErrLost that the work itself returned is about some other lock.
+	lostAtRelease := errors.Is(err, ErrLost) && !errors.Is(workErr, ErrLost)
+	switch {
+	case interrupted || lostAtRelease:
+		return minCampaignBackoff, false, nil // gives the standbys a head start
+	case err == nil:
+		return 0, true, nil
+	}
+
+	c.lastWorkErr = err
+	if time.Since(elected) > maxRestartBackoff {
+		c.restartBackoff.reset()
+	}
+	return c.restartBackoff.next(), false, nil
+}
+
+// isFinal reports whether an error of Acquire ends the election.
+func (c *candidate) isFinal(err error, first bool) bool {
+	switch {
+	case errors.Is(err, ErrUnavailable):
+		return false
+	case errors.Is(err, ErrDenied):
+		deniedTooLong := !c.deniedSince.IsZero() && time.Since(c.deniedSince) >= deniedTimeout
+		return first || deniedTooLong
+	default:
+		return isAny(err, ErrInvalidKey, ErrInvalidOption, ErrConflict, ErrClosed, ErrNoLocker)
+	}
+}
+
+// delayAfterFailedAcquire records an error of Acquire that is not final, and returns the backoff.
+func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, first bool) time.Duration {
+	if first && errors.Is(err, ErrNotAcquired) {
+		return 0 // another process leads: start waiting
+	}
+
+	switch {
+	case !errors.Is(err, ErrDenied):
+		c.deniedSince = time.Time{}
+	case c.deniedSince.IsZero():
+		c.deniedSince = time.Now()
+		c.campaignBackoff.reset()
+		cmp.Or(c.logger, slog.Default()).WarnContext(ctx, "latchkit: leader election was denied access and retries for a minute",
+			"key", plain.Text(c.key, 100), "error", err, "next", "check the Redis credentials and ACL")
+	}
+	return c.campaignBackoff.next()
+}
+
+// stopError returns the result of an election that was stopped from outside.
+func (c *candidate) stopError(cause error) error {
+	err := fmt.Errorf("latchkit: lead %q: %w", c.key, cause)
+	if c.lastWorkErr != nil && !errors.Is(c.lastWorkErr, cause) {
+		return errors.Join(err, c.lastWorkErr)
+	}
+	return err
+}
+
+// A leadBackoff doubles from min to max.
+type leadBackoff struct{ min, max, current time.Duration }
+
+// next returns between half and all of the next delay, so that standbys do not retry in step.
+func (b *leadBackoff) next() time.Duration {
+	b.current = min(max(2*b.current, b.min), b.max)
+	return b.current/2 + rand.N(b.current/2+1)
+}
+
+func (b *leadBackoff) reset() { b.current = 0 }

@@ -1,0 +1,82 @@
+package core_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
+)
+
+// deniedBetween returns a backend that denies every Acquire in a period that is counted from now.
+func deniedBetween(backend core.Backend, from, until time.Duration) core.Backend {
+	start := time.Now()
+	return bent{backend, func(call string, _ driver.Hold) error {
+		if elapsed := time.Since(start); call == "acquire" && elapsed >= from && elapsed < until {
+			return core.ErrDenied
+		}
+		return nil
+	}}
+}
+
+func TestLead_StaleCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := core.Local()
+		leader := acquire(t, newLocks(t, backend), "job")
+		time.AfterFunc(2*time.Minute, func() { release(t, leader) })
+
+		var log strings.Builder
+		standby := newLocks(t, deniedBetween(backend, 10*time.Second, 50*time.Second),
+			core.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		led := false
+		err := core.Lead(t.Context(), standby, "job", func(context.Context) error { led = true; return nil })
+
+		if err != nil || !led {
+			t.Errorf("led %v, error %v", led, err)
+		}
+		if n := strings.Count(log.String(), "leader election was denied"); n != 1 {
+			t.Errorf("logged %d times, want once:\n%s", n, &log)
+		}
+	})
+}
+
+func TestLead_RevokedCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := core.Local()
+		defer release(t, acquire(t, newLocks(t, backend), "job"))
+		standby := newLocks(t, deniedBetween(backend, 10*time.Second, time.Hour), core.WithLogger(slog.New(slog.DiscardHandler)))
+
+		start := time.Now()
+		wantErr(t, core.Lead(t.Context(), standby, "job", func(context.Context) error { return nil }), core.ErrDenied)
+		if took := time.Since(start); took < 70*time.Second || took > 90*time.Second {
+			t.Errorf("gave up after %v, want about a minute after the first denial", took)
+		}
+	})
+}
+
+func TestLead_CloseDuringBackoff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		failure, runs := errors.New("the job failed"), 0
+		var closed time.Time
+
+		// Through a wrapper, as with a Locker that adds a tenant to the key.
+		err := core.Lead(t.Context(), core.LockerFunc(locks.Acquire), "job", func(context.Context) error {
+			if runs++; runs == 8 { // the backoff is now 30 s or more
+				closed = time.Now().Add(time.Second)
+				time.AfterFunc(time.Second, func() { _ = locks.Close(context.Background()) })
+			}
+			return failure
+		})
+
+		wantErr(t, err, core.ErrClosed, failure)
+		if late := time.Since(closed); late != 0 {
+			t.Errorf("returned %v after Close", late)
+		}
+	})
+}
