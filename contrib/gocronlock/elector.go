@@ -3,58 +3,230 @@ package gocronlock
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/go-co-op/gocron/v2"
 
 	"github.com/latchkit/latchkit/core"
 )
 
-// ErrNotLeader is what Elector.IsLeader says while another machine leads, or none.
-var ErrNotLeader = errors.New("gocronlock: another machine leads")
+const (
+	// retryDelay is the time between an error of the election and the next attempt.
+	retryDelay = time.Second
 
-// Elector implements gocron.Elector: one machine runs all jobs of its scheduler, the others none.
+	// headStart lets a standby go first after this machine has lost the leadership.
+	headStart = 100 * time.Millisecond
+
+	// drainTimeout is how long a stopping leader keeps the key for runs whose end it cannot see.
+	// It is longer than gocron's default stop timeout and Kubernetes' default grace period.
+	drainTimeout = time.Minute
+)
+
+// ErrNotLeader is returned by an [Elector] while another machine is the leader, or none is.
+var ErrNotLeader = errors.New("gocronlock: not the leader")
+
+// Elector makes one machine the leader, which runs all jobs of its scheduler. It can be passed to
+// either of two options of gocron. They differ when the leader stops while a job is running:
+//
+//   - With [gocron.WithDistributedLocker], gocron reports the end of each run. The leader keeps the
+//     key until its last run has returned, and no longer. Prefer this. A job with a locker of its own
+//     ([gocron.WithDistributedJobLocker]) bypasses the Elector.
+//   - With [gocron.WithDistributedElector], gocron reports nothing. The leader keeps the key until
+//     the engine is closed, but for at most a minute. Close the engine after the scheduler's Shutdown.
 type Elector struct {
-	mu   sync.Mutex
-	lead context.Context // the lease's, while this machine leads; else nil
-	err  error           // why it never will
+	firstResult chan struct{} // closed when the first attempt has succeeded or failed
+	reportFirst func()        // closes firstResult once
+	stopping    context.Context
+
+	mu      sync.Mutex
+	current *term // nil unless this machine is the leader
+	lastErr error // of the latest attempt, unless that found the key held
 }
 
-var _ gocron.Elector = (*Elector)(nil)
+var (
+	_ gocron.Elector = (*Elector)(nil)
+	_ gocron.Locker  = (*Elector)(nil)
+)
 
-// NewElector stands for election among all who give the same key, until ctx ends or locks is closed. Give it to
-// gocron.WithDistributedElector. When the machine that leads dies, another leads within the TTL and one poll; what was due in
-// between is not made up for. opts are those of core.Lead.
+// A term is one period of leadership.
+type term struct {
+	lease context.Context
+	runs  sync.WaitGroup // those that began with Lock
+
+	hasUntrackedRuns bool // IsLeader has allowed a run; guarded by Elector.mu
+}
+
+// NewElector joins the election among all machines that use the same key. It takes part until ctx
+// ends or the engine behind locks is closed, and starts no run after that.
+//
+// If the leader dies, another machine takes over within the TTL and one poll. Runs that were due in
+// between are skipped. Errors such as stale credentials are retried every second, and logged once
+// with the default logger of log/slog.
+//
+// The options are those of [core.Lead].
 func NewElector(ctx context.Context, locks core.Locker, key string, opts ...core.Option) *Elector {
-	e := &Elector{}
-	go func() {
-		err := core.Lead(ctx, locks, key, e.leads, opts...)
-		e.mu.Lock()
-		e.err = err
-		e.mu.Unlock()
-	}()
+	e := &Elector{firstResult: make(chan struct{}), stopping: ctx}
+	e.reportFirst = sync.OnceFunc(func() { close(e.firstResult) })
+
+	go e.run(locks, key, slices.Clip(opts))
 	return e
 }
 
-// leads keeps the lead until it is lost.
-func (e *Elector) leads(ctx context.Context) error {
-	e.mu.Lock()
-	e.lead = ctx
-	e.mu.Unlock()
-	<-ctx.Done()
-	return ctx.Err()
+// IsLeader implements [gocron.Elector]. It returns nil while this machine is the leader, and
+// otherwise [ErrNotLeader], which also wraps the error of a failed election, such as
+// [core.ErrDenied] or [core.ErrClosed].
+//
+// It waits for the first attempt of the election, so that a job that is due at the start is not
+// skipped on every machine.
+func (e *Elector) IsLeader(ctx context.Context) error {
+	return e.admit(ctx, func(t *term) { t.hasUntrackedRuns = true })
 }
 
-// IsLeader returns nil while this machine leads; ErrNotLeader while it does not; and what ended the election, such as
-// core.ErrDenied.
-func (e *Elector) IsLeader(context.Context) error {
+// Lock implements [gocron.Locker]. It is like [Elector.IsLeader], but this machine does not give up
+// the leadership before the returned lock is unlocked.
+func (e *Elector) Lock(ctx context.Context, _ string) (gocron.Lock, error) {
+	var lock gocron.Lock
+	err := e.admit(ctx, func(t *term) {
+		t.runs.Add(1)
+		lock = leaderLock(sync.OnceFunc(t.runs.Done))
+	})
+	return lock, err
+}
+
+// A leaderLock is a run on the leader. Calling it ends the run.
+type leaderLock func()
+
+// Unlock implements [gocron.Lock].
+func (endRun leaderLock) Unlock(context.Context) error {
+	endRun()
+	return nil
+}
+
+// admit calls register, under the mutex, if this machine may start a run.
+func (e *Elector) admit(ctx context.Context, register func(*term)) error {
+	select {
+	case <-e.firstResult:
+	case <-ctx.Done():
+	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	switch {
-	case e.err != nil:
-		return e.err
-	case e.lead == nil || e.lead.Err() != nil:
+	case e.stopping.Err() != nil:
+		return fmt.Errorf("%w: %w", ErrNotLeader, e.stopping.Err())
+	case e.lastErr != nil:
+		return fmt.Errorf("%w: %w", ErrNotLeader, e.lastErr)
+	case e.current == nil || e.current.lease.Err() != nil:
 		return ErrNotLeader
 	}
+
+	register(e.current)
 	return nil
+}
+
+// run takes part in the election until the Elector is stopped.
+func (e *Elector) run(locks core.Locker, key string, opts []core.Option) {
+	defer e.reportFirst()
+
+	// An attempt waits for the key only when the previous one has found it held. So the first
+	// result, and the end of an error, are known at once.
+	var wait time.Duration
+	for e.stopping.Err() == nil {
+		err := e.campaign(locks, key, append(opts, core.WithWait(wait)))
+
+		var delay time.Duration
+		switch {
+		case e.stopping.Err() != nil:
+			return
+		case err == nil, errors.Is(err, core.ErrLost):
+			wait, delay, err = core.Forever, headStart, nil
+		case wait == 0 && errors.Is(err, core.ErrNotAcquired):
+			wait, err = core.Forever, nil
+		default:
+			wait, delay = 0, retryDelay
+		}
+
+		e.recordResult(key, err)
+		if isPermanent(err) {
+			return
+		}
+
+		select {
+		case <-time.After(delay):
+		case <-e.stopping.Done():
+		}
+	}
+}
+
+// campaign acquires the key and leads for one term.
+func (e *Elector) campaign(locks core.Locker, key string, opts []core.Option) error {
+	// Stopping ends the wait for the key, but not the context of a lease: lead must still learn of
+	// a loss, or of Close, while it drains.
+	ctx, cancel := context.WithCancel(context.WithoutCancel(e.stopping))
+	defer cancel()
+	detach := context.AfterFunc(e.stopping, cancel)
+	defer detach()
+
+	return core.Do(ctx, locks, key, func(lease context.Context) error {
+		detach()
+		e.lead(lease)
+		return nil
+	}, opts...)
+}
+
+// lead admits runs until the lease ends or the Elector is stopped, and then waits for them.
+func (e *Elector) lead(lease context.Context) {
+	t := &term{lease: lease}
+	e.mu.Lock()
+	e.current, e.lastErr = t, nil
+	e.mu.Unlock()
+	e.reportFirst()
+
+	select {
+	case <-lease.Done():
+	case <-e.stopping.Done():
+	}
+
+	e.mu.Lock()
+	e.current = nil
+	hasUntrackedRuns := t.hasUntrackedRuns
+	e.mu.Unlock()
+
+	// Releasing now would let the next leader start a job that is still running here.
+	t.runs.Wait()
+	if hasUntrackedRuns {
+		select {
+		case <-lease.Done():
+		case <-time.After(drainTimeout):
+		}
+	}
+}
+
+// recordResult stores the error of an attempt, and logs it unless the previous attempt failed too.
+func (e *Elector) recordResult(key string, err error) {
+	e.mu.Lock()
+	failedBefore := e.lastErr != nil
+	e.lastErr = err
+	e.mu.Unlock()
+	e.reportFirst()
+
+	switch {
+	case err == nil, errors.Is(err, core.ErrClosed):
+	case isPermanent(err):
+		slog.Error("gocronlock: leader election has ended; this machine runs no jobs", "key", key, "error", err)
+	case !failedBefore:
+		slog.Warn("gocronlock: leader election failed and is retried every second", "key", key, "error", err)
+	}
+}
+
+// isPermanent reports whether no later attempt can succeed.
+func isPermanent(err error) bool {
+	permanent := []error{core.ErrClosed, core.ErrInvalidKey, core.ErrInvalidOption, core.ErrNoLocker}
+	return !errors.Is(err, core.ErrUnavailable) &&
+		slices.ContainsFunc(permanent, func(target error) bool { return errors.Is(err, target) })
 }

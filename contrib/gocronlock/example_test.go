@@ -3,6 +3,8 @@ package gocronlock_test
 import (
 	"context"
 	"fmt"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
@@ -12,12 +14,12 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// Two machines have the same job at about the same time, and one runs it.
+// Two machines schedule the same job at about the same time, and one of them runs it.
 func ExampleNewLocker() {
-	store := core.Local() // core.Redis(rdb) in a service
-	told := make(chan string)
+	backend := core.Local() // core.Redis(rdb) in a service
+	events := make(chan string)
 	for range 2 {
-		locks, err := core.New(store)
+		locks, err := core.New(backend)
 		if err != nil {
 			panic(err)
 		}
@@ -29,19 +31,19 @@ func ExampleNewLocker() {
 		defer scheduler.Shutdown()
 		_, err = scheduler.NewJob(
 			gocron.DurationJob(5*time.Minute),
-			gocron.NewTask(func() { told <- "it runs" }),
+			gocron.NewTask(func() { events <- "it runs" }),
 			gocron.WithName("sync"),
 			gocron.WithStartAt(gocron.WithStartImmediately()),
 			gocron.WithDistributedJobLocker(gocronlock.NewLocker(locks, 5*time.Minute)),
-			gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, job string, _ error) { told <- job + " is done elsewhere" })),
+			gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, job string, _ error) { events <- job + " is done elsewhere" })),
 		)
 		if err != nil {
 			panic(err)
 		}
 		scheduler.Start()
 	}
-	fmt.Println(<-told)
-	fmt.Println(<-told)
+	fmt.Println(<-events)
+	fmt.Println(<-events)
 	// Unordered output:
 	// it runs
 	// sync is done elsewhere
@@ -55,9 +57,6 @@ func ExampleNewElector() {
 	}
 	defer locks.Close(context.Background())
 	elector := gocronlock.NewElector(context.Background(), locks, "scheduler")
-	for elector.IsLeader(context.Background()) != nil { // gocron asks before each run
-		time.Sleep(time.Millisecond)
-	}
 	scheduler, err := gocron.NewScheduler(gocron.WithDistributedElector(elector))
 	if err != nil {
 		panic(err)
@@ -71,4 +70,30 @@ func ExampleNewElector() {
 	<-ran
 	fmt.Println("this machine leads, and runs the job")
 	// Output: this machine leads, and runs the job
+}
+
+// As gocron's locker, an Elector keeps the leadership until the last running job has returned.
+func ExampleElector_Lock() {
+	locks, err := core.New(core.Local())
+	if err != nil {
+		panic(err)
+	}
+	defer locks.Close(context.Background())
+
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	scheduler, err := gocron.NewScheduler(gocron.WithDistributedLocker(gocronlock.NewElector(ctx, locks, "scheduler")))
+	if err != nil {
+		panic(err)
+	}
+	defer scheduler.Shutdown()
+
+	ran := make(chan struct{})
+	if _, err := scheduler.NewJob(gocron.OneTimeJob(gocron.OneTimeJobStartImmediately()), gocron.NewTask(func() { close(ran) })); err != nil {
+		panic(err)
+	}
+	scheduler.Start()
+	<-ran
+	fmt.Println("the leader ran the job")
+	// Output: the leader ran the job
 }

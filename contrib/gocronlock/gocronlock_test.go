@@ -41,20 +41,10 @@ type machine struct {
 // start starts machine n and waits 100 s, so that the schedules of two machines are out of phase.
 func (f *fleet) start(n int, distributed func(locks *core.Locks) gocron.SchedulerOption) machine {
 	f.t.Helper()
-	locks, err := core.New(f.backend)
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	s, err := gocron.NewScheduler(distributed(locks))
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	if _, err = s.NewJob(gocron.DurationJob(interval), gocron.NewTask(func() { f.work(n) }), gocron.WithName("sync")); err != nil {
-		f.t.Fatal(err)
-	}
-	s.Start()
+
+	m := f.launch(n, f.backend, gocron.DurationJob(interval), distributed)
 	time.Sleep(100 * time.Second)
-	return machine{s, locks}
+	return m
 }
 
 func (f *fleet) work(machine int) {

@@ -1,20 +1,10 @@
-// Package gocronlock has jobs of gocron v2 run on one of many machines.
-//
-//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"))
-//	scheduler, err := gocron.NewScheduler()
-//	job, err := scheduler.NewJob(gocron.DurationJob(5*time.Minute), gocron.NewTask(sync), gocron.WithName("sync"),
-//		gocron.WithDistributedJobLocker(gocronlock.NewLocker(locks, 5*time.Minute)))
-//
-// A [Locker] lets a job run on one machine at a time and once in its interval, whichever machine comes first. With an
-// [Elector] one machine runs all jobs, until it is gone.
-//
-// gocron tells a job nothing of its lock. Where two runs at once would do harm, as after a machine that stood still, have the
-// job itself run under core.Do or core.Once: its context ends when the lock is lost.
 package gocronlock
 
 import (
 	"context"
 	"fmt"
+	"maps"
+	"sync"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
@@ -22,49 +12,117 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// Locker implements gocron.Locker. Give it to the jobs of one interval with gocron.WithDistributedJobLocker, or to a whole
-// scheduler with gocron.WithDistributedLocker when all its jobs have that interval. Jobs need a name of their own
-// (gocron.WithName), for it is the key.
+// Locker implements [gocron.Locker]. Pass it to [gocron.WithDistributedJobLocker] for the jobs of
+// one interval, or to [gocron.WithDistributedLocker] if all jobs of the scheduler have that
+// interval. The name of a job ([gocron.WithName]) is its key, so it must be unique.
 type Locker struct {
-	locks   core.Locker
-	every   time.Duration
-	options []core.Option
+	locks    core.Locker
+	interval time.Duration
+	options  []core.Option
+	created  time.Time
+
+	mu       sync.Mutex
+	lastDue  map[string]time.Time // by job
+	prunedAt time.Time
 }
 
 var _ gocron.Locker = (*Locker)(nil)
 
-// NewLocker returns a Locker for jobs that are to run once in every (1 s to 31 days), on all machines together: the interval of
-// a DurationJob, the least time between two runs of a CronJob. A run keeps the next away for nine tenths of it, since no two
-// clocks tick alike, and for as long as it lasts. So machines that started at different times do not run the job in turn.
+// NewLocker returns a Locker for jobs that run once per interval on all machines together. The
+// parameter every is the interval of a DurationJob, or the shortest time between two runs of a
+// CronJob.
 //
-// A run that fails counts as one, for gocron does not tell. opts are those of Acquire. It panics when every is out of range or
-// locks is nil.
+// A run excludes other runs while it lasts, and until nine tenths of the interval after it was due.
+// Machines whose schedules are out of phase therefore do not each run the job. A run that starts up
+// to half an interval late does not delay the next one. A run that fails counts too, because gocron
+// does not report the failure.
+//
+// The options are those of [core.Locks.Acquire]. NewLocker panics if locks is nil or every is not
+// between 1 s and 31 days.
 func NewLocker(locks core.Locker, every time.Duration, opts ...core.Option) *Locker {
 	if every < time.Second || every > core.MaxKeep {
-		panic(fmt.Sprintf("gocronlock.NewLocker: every is %v: allowed is 1s to %v", every, core.MaxKeep))
+		panic(fmt.Sprintf("gocronlock.NewLocker: every is %v: must be between 1s and %v", every, core.MaxKeep))
 	}
 	if locks == nil {
 		panic("gocronlock.NewLocker: locks is nil")
 	}
-	return &Locker{locks, every, opts}
+	return &Locker{locks: locks, interval: every, options: opts, created: time.Now(), lastDue: map[string]time.Time{}}
 }
 
-// Lock returns an error when the job runs elsewhere, or has run a short while ago, and when Redis cannot say: gocron skips the run.
+// Lock implements [gocron.Locker]. It returns an error, and gocron skips the run, if the job is
+// running, has run in this interval, or the backend is unavailable.
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
+	asked := time.Now()
+	lateness := l.recordRun(job, asked)
+
 	lease, err := l.locks.Acquire(ctx, job, l.options...)
 	if err != nil {
 		return nil, err
 	}
-	return run{lease, time.Now().Add(l.every / 10 * 9)}, nil
+
+	// A run that has waited for the lock (core.WithWait) is late by that time as well.
+	lateness = min(lateness+time.Since(asked), l.maxLateness())
+	return jobLock{lease, time.Now().Add(l.interval - l.tolerance() - lateness)}, nil
 }
 
-// run is a job that runs.
-type run struct {
-	lease *core.Lease
-	next  time.Time // no other may begin before
+// tolerance is how far the clocks and timers of the machines may differ.
+func (l *Locker) tolerance() time.Duration { return l.interval / 10 }
+
+func (l *Locker) maxLateness() time.Duration { return l.interval / 2 }
+
+// recordRun notes that gocron wants to run the job, and returns how late the run is.
+//
+// gocron does not say when a run was due. But it asks for every run, also for those that another
+// machine gets, and runs are due a whole number of intervals apart.
+func (l *Locker) recordRun(job string, now time.Time) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+
+	lastDue, known := l.lastDue[job]
+	if !known {
+		lastDue = l.guessPhase(now)
+	}
+
+	lateness := now.Sub(lastDue) % l.interval
+	if lateness > l.maxLateness() {
+		lateness = 0 // the schedule is irregular, or has moved
+	}
+
+	// A guess is not kept, so that a wrong one affects a single run.
+	l.lastDue[job] = now
+	if known {
+		l.lastDue[job] = now.Add(-lateness)
+	}
+	l.pruneLocked(now)
+	return lateness
 }
 
-// Unlock implements gocron.Lock.
-func (r run) Unlock(ctx context.Context) error {
-	return r.lease.ReleaseAfter(ctx, max(0, time.Until(r.next)))
+// guessPhase returns an earlier time at which a job that has not been seen yet would have been due.
+// A DurationJob counts from the start of its scheduler, and a CronJob from the clock.
+func (l *Locker) guessPhase(now time.Time) time.Time {
+	if now.Sub(l.created)%l.interval <= l.tolerance() {
+		return l.created
+	}
+	return now.Truncate(l.interval)
+}
+
+// pruneLocked forgets, once per interval, the jobs that are no longer scheduled.
+func (l *Locker) pruneLocked(now time.Time) {
+	if now.Sub(l.prunedAt) < l.interval {
+		return
+	}
+
+	l.prunedAt = now
+	maps.DeleteFunc(l.lastDue, func(_ string, due time.Time) bool { return now.Sub(due) > 10*l.interval })
+}
+
+// A jobLock is the lock of one run.
+type jobLock struct {
+	lease       *core.Lease
+	cooldownEnd time.Time
+}
+
+// Unlock implements [gocron.Lock].
+func (j jobLock) Unlock(ctx context.Context) error {
+	return j.lease.ReleaseAfter(ctx, max(0, time.Until(j.cooldownEnd)))
 }

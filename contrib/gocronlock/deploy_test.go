@@ -1,0 +1,238 @@
+package gocronlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/go-co-op/gocron/v2"
+
+	"github.com/latchkit/latchkit/contrib/gocronlock"
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
+)
+
+// These tests cover what happens around a deployment: first starts, restarts, stale credentials
+// and late runs.
+
+// electorOptions are the two ways to give an Elector to gocron.
+var electorOptions = map[string]func(*gocronlock.Elector) gocron.SchedulerOption{
+	"as elector": func(e *gocronlock.Elector) gocron.SchedulerOption { return gocron.WithDistributedElector(e) },
+	"as locker":  func(e *gocronlock.Elector) gocron.SchedulerOption { return gocron.WithDistributedLocker(e) },
+}
+
+// A remoteBackend takes 5 ms for an Acquire, and denies it while denied reports true.
+type remoteBackend struct {
+	core.Backend
+	denied func() bool
+}
+
+func (b remoteBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	time.Sleep(5 * time.Millisecond)
+	if b.denied != nil && b.denied() {
+		return driver.Grant{}, core.ErrDenied
+	}
+	return b.Backend.Acquire(ctx, h)
+}
+
+// launch starts machine n with a job on the given schedule.
+func (f *fleet) launch(n int, backend core.Backend, schedule gocron.JobDefinition,
+	distributed func(*core.Locks) gocron.SchedulerOption, opts ...gocron.JobOption,
+) machine {
+	f.t.Helper()
+
+	locks, err := core.New(backend)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	s, err := gocron.NewScheduler(distributed(locks), gocron.WithLocation(time.UTC))
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	if _, err = s.NewJob(schedule, gocron.NewTask(func() { f.work(n) }), append(opts, gocron.WithName("sync"))...); err != nil {
+		f.t.Fatal(err)
+	}
+
+	s.Start()
+	return machine{s, locks}
+}
+
+func TestElector_FirstStart(t *testing.T) {
+	for name, option := range electorOptions {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := fleet{t: t, runTime: time.Second}
+				backend := remoteBackend{Backend: core.Local()}
+				for n := range 3 {
+					defer f.stop(f.launch(n, backend, gocron.DurationJob(time.Hour), func(locks *core.Locks) gocron.SchedulerOption {
+						return option(gocronlock.NewElector(t.Context(), locks, "leader"))
+					}, gocron.WithStartAt(gocron.WithStartImmediately())))
+				}
+
+				time.Sleep(time.Minute)
+				if runs := f.runs(); len(runs) != 1 {
+					t.Errorf("got %d runs, want 1", len(runs))
+				}
+			})
+		})
+	}
+}
+
+// The leader gets SIGTERM one second into a run that outlasts several ticks of the standby.
+func TestElector_RollingRestart(t *testing.T) {
+	for name, c := range map[string]struct{ runTime, takeOver time.Duration }{
+		"as elector": {runTime: 45 * time.Second, takeOver: 71 * time.Second},
+		"as locker":  {runTime: 605 * time.Second, takeOver: 615 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := fleet{t: t, runTime: c.runTime}
+				backend := core.Local()
+				launch := func(ctx context.Context, n int) machine {
+					return f.launch(n, backend, gocron.DurationJob(10*time.Second), func(locks *core.Locks) gocron.SchedulerOption {
+						return electorOptions[name](gocronlock.NewElector(ctx, locks, "leader"))
+					}, gocron.WithSingletonMode(gocron.LimitModeReschedule))
+				}
+
+				ctx, sigterm := context.WithCancel(t.Context())
+				defer f.stop(launch(ctx, 1))
+				time.Sleep(time.Second)
+				defer f.stop(launch(t.Context(), 2))
+				time.Sleep(10 * time.Second)
+				sigterm()
+				time.Sleep(c.takeOver)
+
+				// fleet.work fails the test if the runs overlap.
+				if runs := f.runs(); len(runs) != 2 || runs[0].machine != 1 || runs[1].machine != 2 {
+					t.Errorf("got runs %v, want one on each machine", runs)
+				}
+			})
+		})
+	}
+}
+
+func TestElector_CloseEndsTheDrain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks, err := core.New(core.Local())
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, sigterm := context.WithCancel(t.Context())
+		if err := gocronlock.NewElector(ctx, locks, "leader").IsLeader(ctx); err != nil {
+			t.Fatal(err)
+		}
+		sigterm()
+		synctest.Wait()
+
+		start := time.Now()
+		if err := locks.Close(t.Context()); err != nil || time.Since(start) != 0 {
+			t.Errorf("Close took %v and returned %v", time.Since(start), err)
+		}
+	})
+}
+
+// A syncBuffer collects the output of the default logger.
+type syncBuffer struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (b *syncBuffer) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.Write(p)
+}
+
+func (b *syncBuffer) String() string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.text.String()
+}
+
+func TestElector_StaleCredentials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged syncBuffer
+		log.SetOutput(&logged)
+		defer log.SetOutput(os.Stderr)
+
+		f := fleet{t: t, runTime: time.Second}
+		var elector *gocronlock.Elector
+		byElector := func(locks *core.Locks) gocron.SchedulerOption {
+			elector = gocronlock.NewElector(t.Context(), locks, "leader")
+			return gocron.WithDistributedElector(elector)
+		}
+		backend, start := core.Local(), time.Now()
+		stale := func() bool { return time.Since(start) > time.Minute && time.Since(start) < 3*time.Minute }
+
+		leader := f.launch(1, backend, gocron.DurationJob(interval), byElector)
+		time.Sleep(time.Second)
+		defer f.stop(f.launch(2, remoteBackend{backend, stale}, gocron.DurationJob(interval), byElector))
+
+		time.Sleep(2 * time.Minute)
+		if err := elector.IsLeader(t.Context()); !errors.Is(err, core.ErrDenied) || !errors.Is(err, gocronlock.ErrNotLeader) {
+			t.Errorf("with stale credentials: %v", err)
+		}
+		time.Sleep(2 * time.Minute)
+		if err := elector.IsLeader(t.Context()); errors.Is(err, core.ErrDenied) {
+			t.Errorf("with valid credentials again: %v", err)
+		}
+
+		f.stop(leader)
+		time.Sleep(interval)
+		if runs := f.runs(); len(runs) != 1 || runs[0].machine != 2 {
+			t.Errorf("got runs %v, want one on the standby", runs)
+		}
+		if n := strings.Count(logged.String(), "leader election failed"); n != 1 {
+			t.Errorf("logged %d times, want once:\n%s", n, &logged)
+		}
+	})
+}
+
+// A lateLocker delays some runs, as a busy scheduler or a paused machine does.
+type lateLocker struct {
+	gocron.Locker
+	isLate func(run int) bool
+	runs   int
+}
+
+func (l *lateLocker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
+	if l.runs++; l.isLate(l.runs) {
+		time.Sleep(interval / 4)
+	}
+	return l.Locker.Lock(ctx, job)
+}
+
+func TestLocker_LateRun(t *testing.T) {
+	for name, isLate := range map[string]func(run int) bool{
+		"the first":      func(run int) bool { return run == 1 },
+		"a later one":    func(run int) bool { return run == 4 },
+		"three in a row": func(run int) bool { return run >= 3 && run <= 5 },
+	} {
+		for _, machines := range []int{1, 3} {
+			t.Run(fmt.Sprintf("%s on %d machines", name, machines), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := fleet{t: t, runTime: time.Second}
+					backend := core.Local()
+					time.Sleep(2 * time.Minute) // synctest starts at midnight
+					for n := range machines {
+						defer f.stop(f.launch(n, backend, gocron.CronJob("*/5 * * * *", false), func(locks *core.Locks) gocron.SchedulerOption {
+							return gocron.WithDistributedLocker(&lateLocker{Locker: gocronlock.NewLocker(locks, interval), isLate: isLate})
+						}))
+					}
+
+					time.Sleep(time.Hour)
+					if n := len(f.runs()); n != 12 {
+						t.Errorf("got %d runs in an hour, want 12", n)
+					}
+				})
+			})
+		}
+	}
+}
