@@ -5,6 +5,7 @@ import (
 
 	"github.com/labstack/echo/v5"
 
+	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
@@ -35,14 +36,31 @@ func Cookie(name string) KeyFunc { return web.Keyed(name, onRequest(web.Cookie(n
 // read the whole body. See [WithMaxBody].
 func Form(name string) KeyFunc { return web.Keyed(name, onRequest(web.Form(name))) }
 
-// JSON returns a key function for a string or number in a JSON body. The path lists member names,
-// separated by dots: "order.id". Names match in any letter case, as in encoding/json, and 42 and
-// 42.0 are the same key. The handler can still read the whole body. See [WithMaxBody].
+// JSON returns a key function for a string or number in a JSON body. The path lists member names
+// and array indexes, separated by dots: "order.id" or "events.0.id". Names match in any letter case,
+// as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
+// handler can still read the whole body. See [WithMaxBody].
 func JSON(path string) KeyFunc { return web.Keyed(path, onRequest(web.JSON(path))) }
 
 // BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.
 // The handler can still read the whole body. See [WithMaxBody].
 func BodyHash() KeyFunc { return web.Keyed("body", onRequest(web.BodyHash)) }
+
+// JSONHash is like [BodyHash] for a JSON body, but ignores member order, white space and string
+// escapes. Numbers are compared as they are written, so large ones are never rounded and 1.0 differs
+// from 1. A body that is not JSON results in 400.
+func JSONHash() KeyFunc { return web.Keyed("body", onRequest(web.JSONHash)) }
+
+// Int treats the value of key as a decimal integer of any size, so that 042, +42 and 42 lock the same
+// key, "order:42". Any other value results in 400. Use it whenever the handler or the database
+// parses the value as a number.
+//
+// If key is your own function, it may return "042" or "order:042". Int panics if key is a [Join].
+func Int(key KeyFunc) KeyFunc { return web.Canonical(admit.Int, key) }
+
+// UUID is like [Int] for a UUID. It accepts any letter case, with or without hyphens, braces or
+// "urn:uuid:", and writes the value in lower case with hyphens.
+func UUID(key KeyFunc) KeyFunc { return web.Canonical(admit.UUID, key) }
 
 // Named replaces the name of a key: Named("order", Param("id")) produces "order:42". If key is your
 // own function, its whole result is the value.

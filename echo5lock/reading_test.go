@@ -12,7 +12,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The key is what the handler reads, in whatever way echo has for it.
+// The key is what the handler reads, in every way echo has for it.
 func TestReading(t *testing.T) { adaptertest.RunReading(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }

@@ -80,6 +80,7 @@ func TestRequestsOnRedis(t *testing.T) {
 var keys = adaptertest.Keys[ginlock.KeyFunc]{
 	Param: ginlock.Param, Query: ginlock.Query, Header: ginlock.Header, Cookie: ginlock.Cookie,
 	Form: ginlock.Form, JSON: ginlock.JSON, BodyHash: ginlock.BodyHash, Named: ginlock.Named, Join: ginlock.Join,
+	Int: ginlock.Int, UUID: ginlock.UUID, JSONHash: ginlock.JSONHash,
 	Custom: func(key func(*http.Request) (string, error)) ginlock.KeyFunc {
 		return func(c *gin.Context) (string, error) { return key(c.Request) }
 	},

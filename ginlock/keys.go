@@ -1,7 +1,6 @@
 package ginlock
 
 import (
-	"errors"
 	"net/http"
 	"net/url"
 	"strconv"
@@ -42,7 +41,7 @@ func Cookie(name string) KeyFunc {
 		}
 		decoded, err := url.QueryUnescape(escaped)
 		if err != nil {
-			return "", admit.Malformed("cookie "+strconv.Quote(name), err)
+			return "", web.BadEscape("cookie "+strconv.Quote(name), err)
 		}
 		return decoded, nil
 	})
@@ -52,14 +51,31 @@ func Cookie(name string) KeyFunc {
 // read the whole body. See [WithMaxBody].
 func Form(name string) KeyFunc { return web.Keyed(name, onBody(web.Form(name))) }
 
-// JSON returns a key function for a string or number in a JSON body. The path lists member names,
-// separated by dots: "order.id". Names match in any letter case, as in encoding/json, and 42 and
-// 42.0 are the same key. The handler can still read the whole body. See [WithMaxBody].
+// JSON returns a key function for a string or number in a JSON body. The path lists member names
+// and array indexes, separated by dots: "order.id" or "events.0.id". Names match in any letter case,
+// as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
+// handler can still read the whole body. See [WithMaxBody].
 func JSON(path string) KeyFunc { return web.Keyed(path, onBody(web.JSON(path))) }
 
 // BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.
 // The handler can still read the whole body. See [WithMaxBody].
 func BodyHash() KeyFunc { return web.Keyed("body", onBody(web.BodyHash)) }
+
+// JSONHash is like [BodyHash] for a JSON body, but ignores member order, white space and string
+// escapes. Numbers are compared as they are written, so large ones are never rounded and 1.0 differs
+// from 1. A body that is not JSON results in 400.
+func JSONHash() KeyFunc { return web.Keyed("body", onBody(web.JSONHash)) }
+
+// Int treats the value of key as a decimal integer of any size, so that 042, +42 and 42 lock the same
+// key, "order:42". Any other value results in 400. Use it whenever the handler or the database
+// parses the value as a number.
+//
+// If key is your own function, it may return "042" or "order:042". Int panics if key is a [Join].
+func Int(key KeyFunc) KeyFunc { return web.Canonical(admit.Int, key) }
+
+// UUID is like [Int] for a UUID. It accepts any letter case, with or without hyphens, braces or
+// "urn:uuid:", and writes the value in lower case with hyphens.
+func UUID(key KeyFunc) KeyFunc { return web.Canonical(admit.UUID, key) }
 
 // Named replaces the name of a key: Named("order", Param("id")) produces "order:42". If key is your
 // own function, its whole result is the value.
@@ -73,19 +89,21 @@ func onRequest(value web.Value[*http.Request]) web.Value[*gin.Context] {
 	return func(c *gin.Context) (string, error) { return value(c.Request) }
 }
 
-// onBody reads a body where gin keeps it once it was read, unless a middleware has put another one in its place since.
+// onBody is onRequest for a value that depends on the body.
 func onBody(value web.Value[*http.Request]) web.Value[*gin.Context] {
 	return func(c *gin.Context) (string, error) {
-		if kept, ok := c.Get(gin.BodyBytesKey); ok {
-			unread, err := web.Unread(c.Request)
-			var key *admit.KeyError
-			if errors.As(err, &key) && key.Reason == admit.TooLarge {
-				return "", err
-			}
-			if data, ok := kept.([]byte); ok && len(unread) == 0 {
-				web.GiveBody(c.Request, data)
-			}
+		if err := restoreBody(c); err != nil {
+			return "", err
 		}
 		return value(c.Request)
 	}
+}
+
+// restoreBody puts back a body that ShouldBindBodyWith has read and cached.
+func restoreBody(c *gin.Context) error {
+	cached, _ := c.Get(gin.BodyBytesKey)
+	if data, ok := cached.([]byte); ok {
+		return web.RestoreBody(c.Request, data)
+	}
+	return nil
 }

@@ -1,24 +1,25 @@
 package ginlock
 
-import (
-	"net/http"
-
-	"github.com/latchkit/latchkit/internal/admit/web"
-)
+import "github.com/latchkit/latchkit/internal/admit/web"
 
 // keyFuncs are the user's functions that read a request.
-type keyFuncs struct{ key KeyFunc }
+type keyFuncs struct {
+	key         KeyFunc
+	fingerprint KeyFunc // nil without WithFingerprint
+}
 
 func (x *exchange) Key() (string, error) {
-	if x.Replay > 0 { // which needs the body also where gin has read it before
-		if _, err := wholeBody(x.c); err != nil {
+	// The default fingerprint needs the body even if an outer middleware has bound it, or the key
+	// function is about to.
+	if x.Replay > 0 && x.Fingerprint == web.DefaultFingerprint {
+		if err := restoreBody(x.c); err != nil {
+			return "", err
+		}
+		if err := web.BufferBody(x.c.Request); err != nil {
 			return "", err
 		}
 	}
 	return x.key(x.c)
 }
 
-var wholeBody = onBody(func(r *http.Request) (string, error) {
-	_, err := web.Body(r)
-	return "", err
-})
+func (x *exchange) FingerprintValue() (string, error) { return x.fingerprint(x.c) }

@@ -11,7 +11,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The key is what the handler reads, in whatever way gin has for it.
+// The key is what the handler reads, in every way gin has for it.
 func TestReading(t *testing.T) { adaptertest.RunReading(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }

@@ -31,6 +31,7 @@ func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, adapter) }
 var keys = adaptertest.Keys[httplock.KeyFunc]{
 	Param: httplock.Param, Query: httplock.Query, Header: httplock.Header, Cookie: httplock.Cookie,
 	Form: httplock.Form, JSON: httplock.JSON, BodyHash: httplock.BodyHash, Named: httplock.Named, Join: httplock.Join,
+	Int: httplock.Int, UUID: httplock.UUID, JSONHash: httplock.JSONHash,
 	Custom: func(key func(*http.Request) (string, error)) httplock.KeyFunc { return key },
 }
 

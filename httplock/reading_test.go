@@ -10,7 +10,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The key is what the handler reads, in whatever way net/http has for it.
+// The key is what the handler reads, in every way net/http has for it.
 func TestReading(t *testing.T) { adaptertest.RunReading(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }

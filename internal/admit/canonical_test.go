@@ -41,12 +41,12 @@ func TestCanonical_Spellings(t *testing.T) {
 }
 
 func TestOnly_RejectsOnlyDifferentValues(t *testing.T) {
-	for _, values := range [][]string{{"7"}, {"7", "7"}, {"", "7", ""}} {
+	for _, values := range [][]string{{"7"}, {"7", "7"}, {"7", "", "7"}} {
 		if got, err := Only("x", values...); got != "7" || err != nil {
 			t.Errorf("Only(%q) = %q, %v", values, got, err)
 		}
 	}
-	for _, values := range [][]string{nil, {"", ""}, {"7", "8"}, {"7", "", "07"}} {
+	for _, values := range [][]string{nil, {"", ""}, {"", "7"}, {"7", "8"}, {"7", "", "07"}} {
 		if got, err := Only("x", values...); !errors.Is(err, core.ErrInvalidKey) {
 			t.Errorf("Only(%q) = %q, %v", values, got, err)
 		}

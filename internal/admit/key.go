@@ -16,6 +16,8 @@ type KeyError struct {
 	Text string
 	// Absent is set if the only problem is that the request does not contain the value.
 	Absent bool
+	// Values are the values of an ambiguous name. They are never printed.
+	Values []string
 	// Cause is only for logs and errors.Is. It may be nil.
 	Cause error
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"slices"
 	"strings"
 
 	"github.com/latchkit/latchkit/core"
@@ -34,24 +35,22 @@ func WithoutBraces(key string) string { return braces.Replace(key) }
 
 var braces = strings.NewReplacer(`{`, `\(`, `}`, `\)`)
 
-// Only returns the one value that all occurrences of a name agree on. Empty occurrences count as
-// absent, because a handler that reads one has no value to act on.
+// Only returns the one value that all occurrences of a name agree on. The first occurrence is the
+// one that handlers usually read, so it must not be empty: the handler might use a default instead.
+// Later empty occurrences count as absent.
 func Only(what string, values ...string) (string, error) {
-	only := ""
 	for _, value := range values {
-		if value == "" || value == only {
-			continue
+		if value != "" && value != values[0] {
+			err := Repeated(what)
+			err.Values = slices.Clone(values)
+			return "", err
 		}
-		if only != "" {
-			return "", Repeated(what)
-		}
-		only = value
 	}
 
-	if only == "" {
+	if len(values) == 0 || values[0] == "" {
 		return "", Missing(what)
 	}
-	return only, nil
+	return values[0], nil
 }
 
 // IdempotencyKey is [Only] for an Idempotency-Key. The value may be quoted, as in

@@ -37,6 +37,7 @@ var keys = adaptertest.Keys[httplock.KeyFunc]{
 	Param: func(name string) httplock.KeyFunc { return httplock.URLParam(name, chi.URLParam) },
 	Query: httplock.Query, Header: httplock.Header, Cookie: httplock.Cookie, Form: httplock.Form, JSON: httplock.JSON,
 	BodyHash: httplock.BodyHash, Named: httplock.Named, Join: httplock.Join,
+	Int: httplock.Int, UUID: httplock.UUID, JSONHash: httplock.JSONHash,
 	Custom: func(key func(*http.Request) (string, error)) httplock.KeyFunc { return key },
 }
 

@@ -7,18 +7,15 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"slices"
+	"os"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// defaultMaxBody is how much of a body is read for its key unless set otherwise: 1 MiB.
+// defaultMaxBody is the default size limit of a buffered body.
 const defaultMaxBody = 1 << 20
 
-// firstRead is how much memory a body gets on the word of its Content-Length alone.
-const firstRead = 64 << 10
-
-// BodyHash reads the whole body and gives its SHA-256.
+// BodyHash returns the SHA-256 of the body.
 func BodyHash(r *http.Request) (string, error) {
 	body, err := Body(r)
 	if err != nil {
@@ -27,129 +24,234 @@ func BodyHash(r *http.Request) (string, error) {
 	if len(body) == 0 {
 		return "", admit.Missing("the body")
 	}
+
 	sum := sha256.Sum256(body)
 	return hex.EncodeToString(sum[:]), nil
 }
 
-// Body reads the whole body and gives it back: whoever reads r.Body next finds all of it. The caller must not change
-// the bytes. A second call costs nothing.
+// Body buffers and returns the whole body. The caller must not modify it. Afterwards r.Body reads
+// from the start, also after an error. A second call does not read again.
 func Body(r *http.Request) ([]byte, error) {
-	limit := int64(defaultMaxBody)
-	if c, ok := r.Body.(*capped); ok {
-		limit = c.limit
-	}
-	if again := given(r); again != nil {
-		if int64(len(again.data)) > limit {
-			return nil, admit.TooLargeBody(limit, nil)
-		}
-		again.Reset(again.data) // a middleware may have read it since
-		return again.data, nil
-	}
 	if r.Body == nil || r.Body == http.NoBody {
 		return nil, nil
 	}
-	if r.ContentLength > limit {
-		return nil, admit.TooLargeBody(limit, nil)
+
+	scope := scopeOf(r)
+	if given(r) == nil {
+		if err := scope.buffer(r); err != nil {
+			return nil, err
+		}
 	}
-	data, err := readAll(r, limit)
-	if err != nil {
-		return nil, err
+
+	body := given(r)
+	switch {
+	case body.isIncomplete:
+		return nil, errBodyConsumed
+	case int64(len(body.data)) > scope.limit:
+		return nil, admit.TooLargeBody(scope.limit, nil)
 	}
-	GiveBody(r, data)
-	return data, nil
+	body.unread = body.data // A middleware may have read it since.
+	return body.data, nil
 }
 
-// Unread is Body without what was given back before, if somebody has read it to its end since.
-func Unread(r *http.Request) ([]byte, error) {
-	if again := given(r); again != nil && again.Len() == 0 {
-		return nil, nil
+// BufferBody is [Body] for a caller that does not need the bytes yet. It leaves it to that later use
+// to decide whether a consumed body is an error.
+func BufferBody(r *http.Request) error {
+	if _, err := Body(r); !errors.Is(err, errBodyConsumed) {
+		return err
 	}
-	return Body(r)
+	return nil
 }
 
-// GiveBody makes data what is read from r.Body, from the start. Closing it closes the body that was there. A cap stays.
+// RestoreBody makes cached the body of r, if an outer middleware has read the body and put no other
+// in its place. It is for frameworks that cache a body when they read it.
+func RestoreBody(r *http.Request, cached []byte) error {
+	if buffered := given(r); buffered == nil || len(buffered.unread) > 0 {
+		// Only reading shows whether anything is left. A closed reader may return any error.
+		body, err := Body(r)
+		var keyErr *admit.KeyError
+		isUnreadable := errors.As(err, &keyErr) && (keyErr.Reason == admit.BadKey || errors.Is(err, errBodyConsumed))
+		if len(body) > 0 || err != nil && !isUnreadable {
+			return err
+		}
+	}
+
+	GiveBody(r, cached)
+	return nil
+}
+
+// GiveBody makes r.Body read data. Closing it closes the previous body.
 func GiveBody(r *http.Request, data []byte) {
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}
-	again := &replay{data: data, source: r.Body}
-	again.Reset(data)
-	if c, ok := r.Body.(*capped); ok {
-		again.source, c.ReadCloser = c.ReadCloser, again
-		return
+	slot := bodySlot(r)
+	*slot = &bufferedBody{Closer: *slot, data: data, unread: data, reservation: scopeOf(r).reservation}
+}
+
+// given returns the buffered body of r, or nil if the body has not been buffered.
+func given(r *http.Request) *bufferedBody {
+	body, _ := (*bodySlot(r)).(*bufferedBody)
+	return body
+}
+
+// bufferedBody is a request body in memory.
+type bufferedBody struct {
+	io.Closer
+	data, unread []byte
+	isIncomplete bool // an outer middleware had consumed all or part of the body
+
+	// reservation is released when the handler has read the body. Until then the request may still
+	// be waiting, also for a lock further in.
+	reservation *reservation
+}
+
+func (b *bufferedBody) Read(p []byte) (int, error) {
+	if len(b.unread) == 0 {
+		return 0, io.EOF
 	}
-	r.Body = again
-}
 
-// given returns a body that was read for its key; nil: it was not.
-func given(r *http.Request) *replay {
-	body := r.Body
-	if c, ok := body.(*capped); ok {
-		body = c.ReadCloser
+	n := copy(p, b.unread)
+	if b.unread = b.unread[n:]; len(b.unread) == 0 {
+		b.reservation.release()
 	}
-	again, _ := body.(*replay)
-	return again
+	return n, nil
 }
 
-// capBody makes limit the cap for Body, until uncapBody.
-func capBody(r *http.Request, limit int64) {
-	if limit != defaultMaxBody && r.Body != nil && r.Body != http.NoBody {
-		r.Body = &capped{ReadCloser: r.Body, limit: limit}
-	}
-}
-
-// uncapBody puts back a body that was capped and not read.
-func uncapBody(r *http.Request) {
-	if c, ok := r.Body.(*capped); ok {
-		r.Body = c.ReadCloser
-	}
-}
-
-func readAll(r *http.Request, limit int64) ([]byte, error) {
-	data, err := readUpTo(r, limit)
-	var tooLarge *http.MaxBytesError
-	switch {
-	case int64(len(data)) > limit:
-		return nil, admit.TooLargeBody(limit, nil)
-	case errors.As(err, &tooLarge):
-		return nil, admit.TooLargeBody(tooLarge.Limit, err)
-	case err != nil:
-		return nil, admit.Malformed("the body", err)
-	}
-	return data, nil
-}
-
-// readUpTo reads the body to its end, or until it has more than limit bytes.
-func readUpTo(r *http.Request, limit int64) (data []byte, err error) {
-	// One byte more than is announced, so that there is room to be told of the end.
-	data = make([]byte, 0, max(min(r.ContentLength, firstRead)+1, bytes.MinRead))
-	for err == nil && int64(len(data)) <= limit {
-		if len(data) == cap(data) {
-			data = slices.Grow(data, 1)
-		}
-		var n int
-		n, err = r.Body.Read(data[len(data):cap(data)])
-		data = data[:len(data)+n]
-	}
-	if err == io.EOF {
-		err = nil
-	}
-	return data, err
-}
-
-// replay is a body that was read for its key.
-type replay struct {
-	bytes.Reader
-	data   []byte
-	source io.Closer
-}
-
-func (b *replay) Close() error {
-	return b.source.Close()
-}
-
-// capped carries the cap of one middleware to the key functions below it.
-type capped struct {
+// bodyScope replaces r.Body while a middleware reads the key. It carries the middleware's settings
+// to the key functions, which get only the request.
+type bodyScope struct {
 	io.ReadCloser
-	limit int64
+	limit       int64
+	writer      http.ResponseWriter // for read deadlines; nil outside a middleware
+	reservation *reservation
+}
+
+// defaultScope applies when a program calls a key function itself.
+var defaultScope = &bodyScope{limit: defaultMaxBody}
+
+func scopeOf(r *http.Request) *bodyScope {
+	if scope, ok := r.Body.(*bodyScope); ok {
+		return scope
+	}
+	return defaultScope
+}
+
+// bodySlot returns the variable that holds the actual body of r.
+func bodySlot(r *http.Request) *io.ReadCloser {
+	if scope, ok := r.Body.(*bodyScope); ok {
+		return &scope.ReadCloser
+	}
+	return &r.Body
+}
+
+// buffer replaces the body of r by a bufferedBody. After an error the body still yields everything
+// that it would have yielded, including a read error.
+func (scope *bodyScope) buffer(r *http.Request) error {
+	if r.ContentLength > scope.limit {
+		return admit.TooLargeBody(scope.limit, nil)
+	}
+	if !scope.reservation.hasRoom(r.ContentLength, bodyBudget.used.Load()) {
+		return errOverBudget
+	}
+
+	slot := bodySlot(r)
+	original, source := *slot, *slot
+	if scope.writer != nil {
+		var done func()
+		source, done = limitReadRate(scope.writer, r)
+		defer done()
+	}
+
+	wasAtEOF := r.ContentLength < 0 && hasReportedEOF(original)
+	data, err := scope.readAll(source, r.ContentLength)
+
+	var keyErr *admit.KeyError
+	switch {
+	case err == nil:
+		GiveBody(r, data)
+		given(r).isIncomplete = wasAtEOF || isRemainder(original, data, r.ContentLength)
+		return nil
+	case errors.As(err, &keyErr): // One of the limits here. The rest is still unread.
+		*slot = resumedBody{io.MultiReader(bytes.NewReader(data), original), original}
+		return err
+	default:
+		*slot = resumedBody{io.MultiReader(bytes.NewReader(data), failingReader{err}), original}
+		return explainReadError(err)
+	}
+}
+
+// readAll reads source to its end, within the size limit and the budget.
+func (scope *bodyScope) readAll(source io.Reader, announced int64) (data []byte, err error) {
+	for {
+		if len(data) == cap(data) {
+			size := nextBufferSize(int64(len(data)), announced, scope.limit)
+			if !scope.reservation.grow(size - 1) { // The last byte only serves to detect the end.
+				return data, errOverBudget
+			}
+			data = append(make([]byte, 0, size), data...)
+		}
+
+		n, err := source.Read(data[len(data):cap(data)])
+		data = data[:len(data)+n]
+		switch {
+		case err != nil && err != io.EOF: //nolint:errorlint // Readers return io.EOF itself.
+			return data, err
+		case int64(len(data)) > scope.limit:
+			return data, admit.TooLargeBody(scope.limit, nil)
+		case err != nil:
+			return data, nil
+		}
+	}
+}
+
+// nextBufferSize returns the size to which a full buffer grows. There is one byte more than the
+// body needs, so that the read that reports the end has room.
+func nextBufferSize(current, announced, limit int64) int64 {
+	if current > announced || announced == 0 { // The length is unknown, or a middleware changed the body.
+		return min(max(2*current, bytes.MinRead), limit) + 1
+	}
+
+	// Content-Length is believed in steps, so that a client cannot reserve much memory by sending
+	// nothing. The steps are so large that the smaller buffers add less than 2 %.
+	const step = 64
+	size := announced + 1
+	for size > smallBody && size/step > current {
+		size /= step
+	}
+	return size
+}
+
+// resumedBody is a body of which the beginning has been read into memory.
+type resumedBody struct {
+	io.Reader
+	io.Closer
+}
+
+type failingReader struct{ err error }
+
+func (f failingReader) Read([]byte) (int, error) { return 0, f.err }
+
+// explainReadError turns an error from reading a body into a rejection.
+func explainReadError(err error) error {
+	var maxBytes *http.MaxBytesError
+	var status interface{ StatusCode() int } // as the errors of echo v5 have
+	switch {
+	case errors.As(err, &maxBytes):
+		return admit.TooLargeBody(maxBytes.Limit, err)
+	case errors.As(err, &status) && status.StatusCode() == http.StatusRequestEntityTooLarge:
+		return overServerLimit(err)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return &admit.KeyError{Reason: admit.BodyTimeout, Text: "the body did not arrive in time", Cause: err}
+	case errors.Is(err, http.ErrBodyReadAfterClose):
+		return errBodyConsumed
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return admit.Invalid("the body ended before it was complete", err)
+	default:
+		return admit.Invalid("the body could not be read; check its Transfer-Encoding and Content-Encoding", err)
+	}
+}
+
+func overServerLimit(cause error) error {
+	return &admit.KeyError{Reason: admit.TooLarge, Text: "the body is larger than the server allows", Cause: cause}
 }

@@ -23,7 +23,7 @@ func wantPanic(t *testing.T, what string, fn func()) {
 	fn()
 }
 
-// FuzzKey: two values are two keys, none chooses a slot, and none gets out of its place.
+// Different values give different keys, and no value can choose a slot or leave its part of the key.
 func FuzzKey(f *testing.F) {
 	for _, s := range []string{"a", "{a}", `\(a\)`, `\`, `\\`, "{", `\{`, "", "a:b", `a\:b`, `a\\:b`} {
 		f.Add(s, `\(a\)`)
@@ -34,14 +34,14 @@ func FuzzKey(f *testing.F) {
 		if (a == b) != (x == y) {
 			t.Errorf("%q → %q, %q → %q", a, x, b, y)
 		}
-		// Behind its own colon a value has none that counts: each follows a backslash that is not escaped itself.
+		// After the escapes are removed, no colon or brace may remain.
 		if rest := strings.NewReplacer(`\\`, "", `\:`, "").Replace(x[len("n:"):]); strings.ContainsAny(rest, "{}:") {
 			t.Errorf("%q → %q", a, x)
 		}
 	})
 }
 
-func TestFormParsedBefore(t *testing.T) {
+func TestForm_ParsedByOuterMiddleware(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPost, "/?q=query", strings.NewReader("f=body&g=1"))
 	r.Header.Set("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
 	if err := r.ParseForm(); err != nil {
@@ -52,8 +52,33 @@ func TestFormParsedBefore(t *testing.T) {
 	}
 }
 
-// A body that is read before the lock is asked for comes to the handler as it was, with what went wrong in it.
-func TestReadAhead(t *testing.T) {
+// keyReader is a RequestReader with a key function and no fingerprint function.
+type keyReader func() (string, error)
+
+func (k keyReader) Key() (string, error)            { return k() }
+func (keyReader) FingerprintValue() (string, error) { return "", nil }
+
+var constantKey = keyReader(func() (string, error) { return "k", nil })
+
+// read runs readRequest and releases its reservation when the test ends.
+func read(tb testing.TB, s Settings, r *http.Request, x RequestReader) (admit.Request, error) {
+	request, release, err := s.readRequest(httptest.NewRecorder(), r, x)
+	tb.Cleanup(release)
+	return request, err
+}
+
+func withMaxBody(n int64) Settings { return Settings{ReadSettings: ReadSettings{MaxBody: n}} }
+
+func reasonOf(err error) admit.Reason {
+	var keyErr *admit.KeyError
+	if !errors.As(err, &keyErr) {
+		return 0
+	}
+	return keyErr.Reason
+}
+
+// A prefetched body reaches the handler unchanged, including its read error.
+func TestPrefetch(t *testing.T) {
 	broken := errors.New("connection reset")
 	const limit = 100 << 10
 	large := strings.Repeat("x", 2*limit)
@@ -65,36 +90,40 @@ func TestReadAhead(t *testing.T) {
 		want   string
 		err    error
 	}{
-		"small":                {strings.NewReader("abc"), 3, nil, true, "abc", nil},
-		"broken":               {io.MultiReader(strings.NewReader("a"), errReader{broken}), 3, nil, true, "a", broken},
-		"more than was said":   {strings.NewReader(large), 3, nil, true, large, nil},
-		"less than was said":   {strings.NewReader("ab"), 3, nil, true, "ab", nil},
-		"large":                {strings.NewReader(large), int64(len(large)), nil, false, large, nil},
-		"of unknown length":    {strings.NewReader("abc"), -1, nil, false, "abc", nil},
-		"over HTTP/2":          {strings.NewReader("abc"), 3, func(r *http.Request) { r.ProtoMajor = 2 }, false, "abc", nil},
-		"not asked for so far": {strings.NewReader("abc"), 3, func(r *http.Request) { r.Header.Set("Expect", "100-continue") }, false, "abc", nil},
+		"small":                  {strings.NewReader("abc"), 3, nil, true, "abc", nil},
+		"broken":                 {io.MultiReader(strings.NewReader("a"), failingReader{broken}), 3, nil, true, "a", broken},
+		"longer than announced":  {strings.NewReader(large), 3, nil, true, large, nil},
+		"shorter than announced": {strings.NewReader("ab"), 3, nil, true, "ab", nil},
+		"large":                  {strings.NewReader(large), int64(len(large)), nil, false, large, nil},
+		"of unknown length":      {strings.NewReader("abc"), -1, nil, false, "abc", nil},
+		"over HTTP/2":            {strings.NewReader("abc"), 3, func(r *http.Request) { r.ProtoMajor = 2 }, false, "abc", nil},
+		"with Expect":            {strings.NewReader("abc"), 3, func(r *http.Request) { r.Header.Set("Expect", "100-continue") }, false, "abc", nil},
 	} {
-		read := &counted{Reader: c.body}
-		r := httptest.NewRequest(http.MethodPost, "/", read)
+		body := &counted{Reader: c.body}
+		r := httptest.NewRequest(http.MethodPost, "/", body)
 		r.ContentLength = c.length
 		if c.change != nil {
 			c.change(r)
 		}
-		readAhead(r, limit)
-		if ahead := read.n > 0; ahead != c.ahead {
+		if _, err := read(t, withMaxBody(limit), r, constantKey); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+		if ahead := body.n > 0; ahead != c.ahead {
 			t.Errorf("%s: read ahead: %v", name, ahead)
 		}
 		got, err := io.ReadAll(r.Body)
 		if string(got) != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: %d bytes, %v; want %d, %v", name, len(got), err, len(c.want), c.err)
 		}
-		if err := r.Body.Close(); err != nil || read.closed != 1 {
-			t.Errorf("%s: closed %d times, %v", name, read.closed, err)
+		if err := r.Body.Close(); err != nil || body.closed != 1 {
+			t.Errorf("%s: closed %d times, %v", name, body.closed, err)
 		}
 	}
 	r := httptest.NewRequest(http.MethodGet, "/", nil)
 	r.Body = nil
-	readAhead(r, limit)
+	if _, err := read(t, withMaxBody(limit), r, constantKey); err != nil {
+		t.Errorf("no body: %v", err)
+	}
 }
 
 // counted counts what is read.
@@ -114,28 +143,27 @@ func (c *counted) Close() error {
 	return nil
 }
 
-func TestBodyErrors(t *testing.T) {
+func TestBody_ReadErrors(t *testing.T) {
 	broken := errors.New("connection reset")
 	for _, c := range []struct {
-		name string
-		body io.Reader
-		row  admit.Reason
+		name   string
+		body   io.Reader
+		reason admit.Reason
 	}{
-		{"broken", io.MultiReader(strings.NewReader("a"), errReader{broken}), admit.BadKey},
-		{"a cap further out", http.MaxBytesReader(nil, io.NopCloser(strings.NewReader("abc")), 2), admit.TooLarge},
+		{"broken", io.MultiReader(strings.NewReader("a"), failingReader{broken}), admit.BadKey},
+		{"an outer limit", http.MaxBytesReader(nil, io.NopCloser(strings.NewReader("abc")), 2), admit.TooLarge},
 	} {
 		r := httptest.NewRequest(http.MethodPost, "/", c.body)
 		_, err := Body(r)
 		var key *admit.KeyError
-		if !errors.As(err, &key) || key.Reason != c.row {
-			t.Errorf("%s: %v, want row %v", c.name, err, c.row)
+		if !errors.As(err, &key) || key.Reason != c.reason {
+			t.Errorf("%s: %v, want %v", c.name, err, c.reason)
 		}
 	}
 }
 
-// TestBodyComesInPieces: however a body arrives and whatever was announced of it, all of it is read and given back.
-func TestBodyComesInPieces(t *testing.T) {
-	for _, size := range []int{0, 1, bytes.MinRead - 1, bytes.MinRead, bytes.MinRead + 1, firstRead, 3 * firstRead} {
+func TestBody_ArrivesInPieces(t *testing.T) {
+	for _, size := range []int{0, 1, bytes.MinRead - 1, bytes.MinRead, bytes.MinRead + 1, smallBody, 3 * smallBody, defaultMaxBody} {
 		sent := bytes.Repeat([]byte("0123456789abcdef?"), size/17+1)[:size]
 		for name, as := range map[string]func(io.Reader) io.Reader{
 			"at once": func(r io.Reader) io.Reader { return r }, "in halves": iotest.HalfReader, "byte by byte": iotest.OneByteReader,
@@ -149,40 +177,43 @@ func TestBodyComesInPieces(t *testing.T) {
 					t.Errorf("%d bytes, %s, announced %d: %d, %v", size, name, announced, len(got), err)
 				}
 				if again, err := io.ReadAll(r.Body); err != nil || !bytes.Equal(again, sent) {
-					t.Errorf("%d bytes, %s, announced %d: given back %d, %v", size, name, announced, len(again), err)
+					t.Errorf("%d bytes, %s, announced %d: read again %d, %v", size, name, announced, len(again), err)
 				}
 			}
 		}
 	}
 }
 
-type errReader struct{ err error }
-
-func (r errReader) Read([]byte) (int, error) { return 0, r.err }
-
-// Caps of a middleware must not outlive its key function.
-func TestCapEnds(t *testing.T) {
+func TestMaxBody_AppliesToOneMiddleware(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("x", defaultMaxBody+1)))
-	body := r.Body
-	capBody(r, 10)
-	if _, err := Body(r); err == nil {
-		t.Error("over the cap")
+	original := r.Body
+	hash := keyReader(func() (string, error) { return BodyHash(r) })
+	if _, err := read(t, withMaxBody(10), r, hash); reasonOf(err) != admit.TooLarge || r.Body != original {
+		t.Errorf("over the limit: %v, body %T", err, r.Body)
 	}
-	uncapBody(r)
-	if r.Body != body {
-		t.Error("the body that was not read is not put back")
+	if _, err := read(t, withMaxBody(2*defaultMaxBody), r, hash); err != nil {
+		t.Errorf("under a higher limit: %v", err)
 	}
-	capBody(r, 2*defaultMaxBody)
-	for range 2 { // two key functions of one Join
-		if data, err := Body(r); err != nil || len(data) != defaultMaxBody+1 {
-			t.Errorf("%d bytes, %v", len(data), err)
-		}
-	}
-	uncapBody(r)
-	if _, err := Body(r); err == nil {
-		t.Error("the next middleware has the default cap again")
+	if _, err := read(t, Defaults(), r, hash); reasonOf(err) != admit.TooLarge {
+		t.Errorf("under the default limit again: %v", err)
 	}
 	if data, err := io.ReadAll(r.Body); err != nil || len(data) != defaultMaxBody+1 {
 		t.Errorf("the handler reads %d bytes, %v", len(data), err)
+	}
+}
+
+func TestNextBufferSize_KnownLengthIsAllocatedAboutOnce(t *testing.T) {
+	for _, length := range []int64{1, smallBody, smallBody + 1, 1 << 20, 10 << 20, 1 << 30} {
+		var total int64
+		for size := int64(0); size <= length; total += size {
+			next := nextBufferSize(size, length, length)
+			if next > max(smallBody, 65*size) {
+				t.Errorf("%d bytes: %d received bytes reserve %d", length, size, next)
+			}
+			size = next
+		}
+		if total > length+length/50+1 {
+			t.Errorf("%d bytes: %d allocated", length, total)
+		}
 	}
 }

@@ -1,127 +1,142 @@
 package web
 
 import (
-	"bytes"
 	"errors"
-	"io"
-	"mime"
+	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// A handler reads a field by its name, and which one that is depends on more than the name. FormValue and Bind mix the
-// query with the form in the body, each in an order of its own; Bind chooses its parser by the method and by the letters
-// of the Content-Type, which the client writes; JSON and echo take ORDER for order. A client that gives one order here
-// and another one there would have the first locked and the second worked on.
+// Which value a handler gets for a name depends on how it asks. FormValue and Bind merge the query
+// with the body, each in its own order. Bind picks its parser by the Content-Type, which the client
+// chooses. encoding/json and echo ignore letter case. A client that sends one order here and
+// another there could have the first locked and the second processed.
 //
-// So there is one rule for Query, Form and JSON: a request gives the name once, in whatever letter case, in all that
-// could be read. Any other is refused.
+// So Query, Form and JSON share one rule: the value must be present where the key function looks,
+// and every other place that a handler might read must have the same value or none.
 
-// Query reads a parameter in the URL's query.
+// field is a name that a request can set in several places.
+type field struct {
+	name string
+	what string // describes the field in errors
+}
+
+// Query reads a query parameter.
 func Query(name string) Value[*http.Request] {
 	admit.RequireName("Query", name)
-	what := "query parameter " + quoted(name)
+	f := field{name: name, what: "query parameter " + quoted(name)}
 	return func(r *http.Request) (string, error) {
-		if err := notInDocument(r, name, what); err != nil {
+		if exceedsFieldLimit(r.URL.RawQuery) {
+			return "", admit.Invalid(fmt.Sprintf("the query has more than %d parameters", maxFields), nil)
+		}
+		query := f.scanURLEncoded(r.URL.RawQuery)
+		if query.err != nil && len(query.exact) == 0 {
+			return "", query.err
+		}
+
+		inBody, err := f.inBody(r)
+		if err != nil {
 			return "", err
 		}
-		return sole(r, name, what, func(parsed *http.Request) url.Values { return parsed.URL.Query() })
+		return f.resolve(query.exact, slices.Concat(query.similar, f.inValues(r.Form), inBody))
 	}
 }
 
-// Form reads a field of the body, urlencoded or multipart.
+// Form reads a field of a URL-encoded or multipart body.
 func Form(name string) Value[*http.Request] {
 	admit.RequireName("Form", name)
-	what := "form field " + quoted(name)
+	f := field{name: name, what: "form field " + quoted(name)}
 	return func(r *http.Request) (string, error) {
-		return sole(r, name, what, func(parsed *http.Request) url.Values { return parsed.PostForm })
+		if format := formatOf(r); format != formatURLEncoded && format != formatMultipart && r.PostForm[name] == nil {
+			if r.ContentLength == 0 {
+				return "", admit.Missing(f.what)
+			}
+			return "", unsupported("the Content-Type must be application/x-www-form-urlencoded or multipart/form-data")
+		}
+
+		form, err := f.inForm(r)
+		switch {
+		case err != nil:
+			return "", err
+		case form.err != nil && len(form.exact) == 0:
+			return "", form.err
+		}
+		return f.resolve(form.exact, append(form.similar, f.inQuery(r)...))
 	}
 }
 
-// sole returns the value under the name at its place, if the query and the form have no other.
-func sole(r *http.Request, name, what string, place func(*http.Request) url.Values) (string, error) {
-	parsed, err := parseForm(r)
-	if err != nil {
-		return "", err
+// resolve returns the value of f. own are its values where the key function looks, and others are
+// those in all other places.
+func (f field) resolve(own, others []string) (string, error) {
+	if !slices.ContainsFunc(own, func(value string) bool { return value != "" }) {
+		return "", admit.Missing(f.what)
 	}
-	given := count(parsed.Form, name)
-	if parsed.MultipartForm != nil {
-		given += count(parsed.MultipartForm.File, name) // who reads the parts one by one may take a file for a field
-	}
-	if given > 1 {
-		return "", admit.Repeated(what)
-	}
-	return admit.Only(what, place(parsed)[name]...)
+	return admit.Only(f.what, append(own, others...)...)
 }
 
-// parseForm has net/http parse a copy of the request, as it will for the handler.
-func parseForm(r *http.Request) (*http.Request, error) {
-	parsed := r.Clone(r.Context())
-	parsed.Body = http.NoBody
-	switch kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind {
-	case "application/x-www-form-urlencoded", "multipart/form-data":
-		body, err := Body(r)
-		if err != nil {
-			return nil, err
+// inQuery returns the values of f in the query, including any that an outer middleware put into
+// r.Form.
+func (f field) inQuery(r *http.Request) []string {
+	query := f.scanURLEncoded(r.URL.RawQuery)
+	return slices.Concat(query.exact, query.similar, f.inValues(r.Form))
+}
+
+// inValues returns the values of f in any letter case.
+func (f field) inValues(values url.Values) (found []string) {
+	for name, ofName := range values {
+		if strings.EqualFold(name, f.name) {
+			found = append(found, ofName...)
 		}
-		parsed.Body = io.NopCloser(bytes.NewReader(body))
-		err = parsed.ParseForm()
-		if kind == "multipart/form-data" {
-			err = errors.Join(err, parsed.ParseMultipartForm(int64(len(body))))
-		}
-		if err != nil {
-			return nil, admit.Malformed("the form", err)
-		}
+	}
+	return found
+}
+
+// inBody returns the values that a handler could bind to f from the body, going by its
+// Content-Type. A body of any other type is not read.
+func (f field) inBody(r *http.Request) ([]string, error) {
+	format := formatOf(r)
+	if format == formatOther || r.ContentLength == 0 {
+		return nil, nil
+	}
+
+	values, err := f.inFormat(r, format)
+
+	var keyErr *admit.KeyError
+	isTooLarge := errors.As(err, &keyErr) && keyErr.Reason == admit.TooLarge
+	switch {
+	case errors.Is(err, errBodyConsumed):
+		return nil, nil // The handler cannot read it either.
+	case isTooLarge && !isBoundByFrameworks(r):
+		return nil, nil // An upload that Bind does not parse is not subject to the limit.
+	}
+	return values, err
+}
+
+func (f field) inFormat(r *http.Request, format bodyFormat) ([]string, error) {
+	if format == formatURLEncoded || format == formatMultipart {
+		form, err := f.inForm(r)
+		return append(form.exact, form.similar...), err
+	}
+
+	body, err := decodedBody(r)
+	switch {
+	case err != nil || len(body) == 0:
+		return nil, err
+	case format == formatJSON:
+		return f.inJSON(body)
+	case format == formatXML:
+		return f.inXML(body)
+	case f.mayBeSetBy(format, body):
+		return nil, unsupported("a body of this Content-Type might give " + f.what + " another value; send JSON, XML or a form")
 	default:
-		_ = parsed.ParseForm() // it leaves out what is malformed in the query, for the handler as well
+		return nil, nil
 	}
-	return parsed, nil
 }
 
-// count returns how many values a name has in whatever letter case.
-func count[T any](values map[string][]T, name string) (n int) {
-	for other, of := range values {
-		if strings.EqualFold(other, name) {
-			n += len(of)
-		}
-	}
-	return n
-}
-
-// notInDocument refuses a body from which Bind could fill the name as well: a JSON object that has it, and what is not
-// read here.
-func notInDocument(r *http.Request, name, what string) error {
-	if r.ContentLength == 0 {
-		return nil
-	}
-	switch documentType(r) {
-	case "application/json":
-		body, err := Body(r)
-		if err != nil {
-			return err
-		}
-		found, err := members(body, name)
-		if err != nil {
-			return err
-		}
-		if len(found) > 0 {
-			return admit.Repeated(what)
-		}
-	case "application/xml", "text/xml", "application/yaml", "application/x-yaml", "application/toml", "application/bson",
-		"application/msgpack", "application/x-msgpack", "application/x-protobuf":
-		return admit.Malformed("the body, which may give "+what+" again,", nil)
-	}
-	return nil
-}
-
-// documentType is the type of the body as gin or echo reads it: they compare letters, up to a semicolon or a space.
-func documentType(r *http.Request) string {
-	kind, _, _ := strings.Cut(r.Header.Get("Content-Type"), ";")
-	if words := strings.Fields(kind); len(words) > 0 {
-		return words[0]
-	}
-	return ""
+func unsupported(text string) error {
+	return &admit.KeyError{Reason: admit.UnsupportedMedia, Text: text}
 }

@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"io"
 	"maps"
 	"mime"
@@ -14,32 +15,64 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// fingerprint tells whether a request is the same as one before: by its method, path, query and body. The boundary between the
-// parts of a form is left out, since a client that sends the form again makes up another.
-func fingerprint(r *http.Request) (string, error) {
+// FingerprintMode says what replay compares, besides the key, to recognize a retry.
+type FingerprintMode uint8
+
+const (
+	// DefaultFingerprint compares the method, path, query and body.
+	DefaultFingerprint FingerprintMode = iota
+	// CustomFingerprint compares the method, the path and the result of a key function.
+	CustomFingerprint
+	// NoFingerprint compares nothing.
+	NoFingerprint
+)
+
+// Responses are stored under these fingerprints, so neither may change between versions.
+
+func defaultFingerprint(r *http.Request) (string, error) {
+	// If an outer middleware has parsed the form, PostForm and MultipartForm stand for the body.
 	body, err := Body(r)
+	if errors.Is(err, errBodyConsumed) && isFormParsed(r) {
+		body, err = nil, nil
+		if rest := given(r); rest != nil {
+			body = rest.data
+		}
+	}
 	if err != nil {
 		return "", err
 	}
+
+	// A client that sends a multipart form again picks a new boundary.
 	if _, params, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err == nil && params["boundary"] != "" {
 		body = bytes.ReplaceAll(body, []byte("--"+params["boundary"]), []byte("--"))
 	}
-	// A form that was parsed further out has taken the body with it.
-	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(r.URL.RawQuery), body, []byte(r.PostForm.Encode())}
+
 	files, err := hashFiles(r.MultipartForm)
 	if err != nil {
-		return "", admit.Malformed("the form", err)
+		return "", &admit.KeyError{Reason: admit.Misuse, Text: "an uploaded file cannot be read for the fingerprint", Cause: err}
 	}
+	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(r.URL.RawQuery), body, []byte(r.PostForm.Encode())}
 	parts = append(parts, files...)
-	// Behind http.StripPrefix two services have the same paths. What does not differ is left out, as older versions did: they have
-	// kept answers under their fingerprints.
+
+	// Behind http.StripPrefix two services can have the same paths.
 	if sent := sentPath(r); sent != r.URL.Path {
 		parts = append(parts, []byte(sent))
 	}
 	return admit.Fingerprint(parts...), nil
 }
 
-// sentPath is the path as the client has sent it, with what http.StripPrefix has cut off since.
+func customFingerprint(r *http.Request, x RequestReader) (string, error) {
+	value, err := x.FingerprintValue()
+	if err != nil {
+		return "", err
+	}
+	if value == "" {
+		return "", admit.Missing("the fingerprint of the request")
+	}
+	return admit.Fingerprint([]byte("custom"), []byte(r.Method), []byte(r.URL.Path), []byte(sentPath(r)), []byte(value)), nil
+}
+
+// sentPath returns the path that the client sent, before http.StripPrefix shortened it.
 func sentPath(r *http.Request) string {
 	if sent, err := url.ParseRequestURI(r.RequestURI); err == nil {
 		return sent.Path
@@ -47,7 +80,7 @@ func sentPath(r *http.Request) string {
 	return r.URL.Path
 }
 
-// hashFiles gives the names of all files in a parsed form, and a hash of what each contains.
+// hashFiles returns the field name, file name and content hash of every file in a parsed form.
 func hashFiles(form *multipart.Form) (parts [][]byte, err error) {
 	if form == nil {
 		return nil, nil

@@ -2,11 +2,9 @@ package web
 
 import (
 	"bytes"
-	"encoding/json"
-	"errors"
-	"io"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -14,120 +12,139 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// JSON reads a string or a number of a JSON body. The path names members of objects, outermost first, with dots between
-// them: "order.id".
+// JSON reads a string or a number from a JSON body. The path lists member names and array indexes,
+// separated by dots: "events.0.id".
+//
+// The Content-Type does not have to say JSON, because json.Decoder and ShouldBindJSON ignore it.
 func JSON(path string) Value[*http.Request] {
 	admit.RequireName("JSON", path)
 	names := strings.Split(path, ".")
-	for _, name := range names {
-		if name == "" {
-			panic("latchkit: JSON(" + quoted(path) + "): a name in the path is empty")
-		}
+	if slices.Contains(names, "") {
+		panic("latchkit: JSON(" + quoted(path) + "): a name in the path is empty")
 	}
-	what := "JSON field " + quoted(path)
+
+	// Bind fills a nested struct field from a flat query parameter or form field of its name.
+	f := field{name: names[len(names)-1], what: "JSON field " + quoted(path)}
 	return func(r *http.Request) (string, error) {
-		if !isJSON(r) {
-			return "", admit.Malformed("the body, which must be application/json,", nil)
-		}
-		body, err := Body(r)
+		body, err := decodedBody(r)
 		if err != nil {
 			return "", err
 		}
-		if count(r.URL.Query(), names[len(names)-1]) > 0 {
-			return "", admit.Repeated(what)
-		}
-		return member(body, names, what)
-	}
-}
-
-// isJSON tells whether everybody takes the body for JSON. Without a Content-Type Bind looks into the query alone.
-func isJSON(r *http.Request) bool {
-	parameters, ok := strings.CutPrefix(r.Header.Get("Content-Type"), "application/json")
-	if !ok {
-		return len(r.Header["Content-Type"]) == 0
-	}
-	return parameters == "" || parameters[0] == ';' || parameters[0] == ' '
-}
-
-// member returns the string or number at a path.
-func member(data []byte, path []string, what string) (string, error) {
-	for _, name := range path {
-		found, err := members(data, name)
-		switch {
-		case err != nil:
+		values, err := jsonValues(body, names, f.what)
+		if err != nil {
 			return "", err
-		case len(found) == 0:
-			return "", admit.Missing(what)
-		case len(found) > 1:
-			return "", admit.Repeated(what)
 		}
-		data = found[0]
-	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	var value any
-	if err := decoder.Decode(&value); err != nil {
-		return "", admit.Malformed(what, err)
-	}
-	switch v := value.(type) {
-	case nil:
-		return "", admit.Missing(what)
-	case string:
-		if strings.ContainsRune(v, utf8.RuneError) { // what is no character: decoders differ over it
-			return "", admit.Malformed(what, nil)
+
+		others := f.inQuery(r)
+		if formatOf(r) != formatJSON {
+			inBody, err := f.inBody(r)
+			if err != nil {
+				return "", err
+			}
+			others = append(others, inBody...)
 		}
-		return admit.Only(what, v)
-	case json.Number:
-		return number(v, what)
+		return f.resolve(values, others)
+	}
+}
+
+// jsonValues returns the strings and numbers at path. Invalid data after the first complete value
+// is ignored, because no decoder returns anything from it.
+func jsonValues(body []byte, path []string, what string) ([]string, error) {
+	valid, err := validJSONPrefix(body)
+	if len(valid) == 0 {
+		return nil, err
+	}
+
+	var values []string
+	for _, raw := range findInJSON(valid, path) {
+		value, err := jsonScalar(raw, what)
+		if err != nil {
+			return nil, err
+		}
+		values = append(values, value)
+	}
+	slices.Reverse(values) // Decoders use the last of several members.
+	return values, nil
+}
+
+// findInJSON returns the encoded values at path in all top-level values of valid.
+func findInJSON(valid []byte, path []string) (found [][]byte) {
+	for s := (jsonScanner{valid}); s.peek() != 0; {
+		s.find(path, func(value []byte) { found = append(found, value) })
+	}
+	return found
+}
+
+// inJSON returns the values that Bind could take for f from a JSON body.
+func (f field) inJSON(body []byte) ([]string, error) {
+	valid, err := validJSONPrefix(body)
+	if err != nil && len(valid) == 0 && f.isMentionedIn(body) {
+		return nil, err // A more lenient decoder might read a value from it.
+	}
+
+	var values []string
+	for _, raw := range findInJSON(valid, []string{f.name}) {
+		elements := jsonScanner{raw}
+		if raw[0] == '[' { // It can fill a slice, as a repeated query parameter does.
+			elements.rest = raw[1 : len(raw)-1]
+		}
+
+		for elements.peek() != 0 {
+			element := elements.value()
+			if element[0] == '{' || element[0] == '[' {
+				continue // It cannot fill the same variable as a query parameter.
+			}
+			value, err := jsonScalar(element, f.what)
+			if err != nil {
+				value = string(element) // Such as true, which ?name=true agrees with.
+			}
+			values = append(values, value)
+		}
+	}
+	return values, nil
+}
+
+// jsonScalar returns the text of an encoded string or number, and "" for null.
+func jsonScalar(raw []byte, what string) (string, error) {
+	switch raw[0] {
+	case 'n':
+		return "", nil
+	case 't', 'f':
+		return "", admit.Invalid(what+" is a boolean; it must be a string or a number", nil)
+	case '{':
+		return "", admit.Invalid(what+" is an object; it must be a string or a number", nil)
+	case '[':
+		return "", admit.Invalid(what+" is an array; it must be a string or a number", nil)
+	case '"':
+		text := unquoteJSON(raw)
+		if !utf8.Valid(text) { // Decoders disagree about such a string.
+			return "", admit.Invalid(what+" is not valid UTF-8", nil)
+		}
+		return string(text), nil
 	default:
-		return "", admit.Malformed(what, nil)
+		return canonicalNumber(raw, what)
 	}
 }
 
-// members returns the values that an object has under the name, in whatever letter case: encoding/json takes them for
-// one. What is no object has none.
-func members(data []byte, name string) ([]json.RawMessage, error) {
-	malformed := func(err error) error { return admit.Malformed("the JSON body", err) }
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	switch start, err := decoder.Token(); {
-	case errors.Is(err, io.EOF):
-		return nil, nil
-	case err != nil:
-		return nil, malformed(err)
-	case start != json.Delim('{'):
-		return nil, nil
+// canonicalNumber gives 42, 42.0 and 4.2e1 the same text.
+func canonicalNumber(raw []byte, what string) (string, error) {
+	literal := string(raw)
+	if !bytes.ContainsAny(raw, ".eE") && literal != "-0" {
+		return literal, nil
 	}
-	var found []json.RawMessage
-	for decoder.More() {
-		key, err := decoder.Token()
-		if err != nil {
-			return nil, malformed(err)
-		}
-		var value json.RawMessage
-		if err := decoder.Decode(&value); err != nil {
-			return nil, malformed(err)
-		}
-		if strings.EqualFold(key.(string), name) {
-			found = append(found, value)
-		}
+
+	f, err := strconv.ParseFloat(literal, 64)
+	text := strconv.FormatFloat(f+0, 'f', -1, 64) // Adding 0 turns -0 into 0.
+
+	// From 2^53 on, a float64 and an exact decimal type can read different integers.
+	isRounded := math.Abs(f) >= 1<<53 && significantDigits(text) != significantDigits(literal)
+	if err != nil || isRounded {
+		return "", admit.Invalid(what+" is a number too large to be read exactly; send it as a string or as plain digits", nil)
 	}
-	if _, err := decoder.Token(); err != nil {
-		return nil, malformed(err)
-	}
-	if _, err := decoder.Token(); !errors.Is(err, io.EOF) { // some decoders would read on, others would not
-		return nil, malformed(err)
-	}
-	return found, nil
+	return text, nil
 }
 
-// number gives 42, 42.0 and 4.2e1 one text.
-func number(n json.Number, what string) (string, error) {
-	if !strings.ContainsAny(string(n), "-.eE") {
-		return string(n), nil
-	}
-	f, err := n.Float64()
-	if err != nil || math.Abs(f) >= 1<<53 { // from here on a float64 is several integers
-		return "", admit.Malformed(what, err)
-	}
-	return strconv.FormatFloat(f+0, 'f', -1, 64), nil // + 0 makes -0 a 0
+func significantDigits(number string) string {
+	mantissa, _, _ := strings.Cut(strings.ToLower(number), "e")
+	return strings.Trim(strings.Replace(mantissa, ".", "", 1), "-0")
 }

@@ -19,33 +19,39 @@ func jsonKey(path, body string) (string, error) {
 }
 
 func TestJSON(t *testing.T) {
-	const missing, repeated, malformed = "is missing", "more than once", "is malformed"
+	const missing, repeated, malformed = "is missing", "more than once", "not valid JSON"
 	nested := func(depth int) string { return strings.Repeat("[", depth) + strings.Repeat("]", depth) }
 	for _, c := range []struct{ body, path, want, err string }{
 		{`{"id":"a"}`, "id", "a", ""},
 		{" \t\r\n{ \"id\" :\n\"a\" } \n", "id", "a", ""},
 		{`{"a":{"b":{"c":1}}}`, "a.b.c", "1", ""},
-		{`{"x":{"id":2},"id":1}`, "id", "1", ""}, // the name deeper down is another
+		{`{"x":{"id":2},"id":1}`, "id", "1", ""}, // a nested member of the same name is unrelated
 		{`{"id":1,"x":` + nested(9000) + `}`, "id", "1", ""},
-		{`{"id":1,"x":` + nested(11000) + `}`, "id", "", malformed},
+		{`{"id":1,"x":` + nested(11000) + `}`, "id", "", "nested more than 10000"},
 		{`{"id":"\u0061\n\"\\\/\b\f\r\t\ud83d\ude00"}`, "id", "a\n\"\\/\b\f\r\t😀", ""},
 		{`{"\u0069d":1}`, "id", "1", ""},
 		{`{"ſ":1,"s":2}`, "s", "", repeated}, // encoding/json folds these too
 		{`{"K":1}`, "k", "1", ""},
-		{`{"id":"\ud800"}`, "id", "", malformed},
+		{`{"id":"\ud800"}`, "id", "", "not valid UTF-8"},
+		{`{"id":"\ufffd"}`, "id", "\ufffd", ""},
 		{"{\"id\":\"a\nb\"}", "id", "", malformed},
 		{`{"id":1,}`, "id", "", malformed},
-		{`{"id":1}x`, "id", "", malformed},
-		{`{"id":1}{"id":2}`, "id", "", malformed},
-		{"\ufeff{\"id\":1}", "id", "", malformed},
+		{`{"id":1}x`, "id", "1", ""}, // json.Decoder stops after the first value
+		{`{"id":1`, "id", "", "ends before"},
+		{`{"Id":null,"id":1,"id":1.0,"ID":"1"}`, "id", "1", ""},
+		{`{"a":[0,{"id":2}]}`, "a.1.id", "2", ""},
+		{`{"a":{"1":{"id":2}}}`, "a.1.id", "2", ""},
+		{`{"a":[0]}`, "a.1", "", missing},
+		{`{"id":1}{"id":2}`, "id", "", repeated},
+		{"\ufeff{\"id\":1}", "id", "1", ""},
 		{`{"id":01}`, "id", "", malformed},
-		{`{"id":1e999}`, "id", "", malformed},
-		{`{"id":9007199254740993.0}`, "id", "", malformed}, // a float64 has no such number
+		{`{"id":1e999}`, "id", "", "too large"},
+		{`{"id":9007199254740993.0}`, "id", "", "too large"}, // a float64 has no such number
 		{`[1]`, "id", "", missing},
 		{`null`, "id", "", missing},
 		{`{"id":null}`, "id", "", missing},
-		{`{"id":false}`, "id", "", malformed},
-		{`{"id":[1]}`, "id", "", malformed},
+		{`{"id":false}`, "id", "", "is a boolean"},
+		{`{"id":[1]}`, "id", "", "is an array"},
 		{``, "id", "", missing},
 	} {
 		got, err := jsonKey(c.path, c.body)
@@ -55,19 +61,54 @@ func TestJSON(t *testing.T) {
 	}
 }
 
-func TestJSONPathPanics(t *testing.T) {
+func TestJSON_InvalidPathPanics(t *testing.T) {
 	for _, path := range []string{"", ".", "a.", ".a", "a..b"} {
 		wantPanic(t, path, func() { JSON(path) })
 	}
 }
 
-func TestNumbers(t *testing.T) {
+func TestJSON_NumberSpellings(t *testing.T) {
 	for literal, want := range map[string]string{
 		"0": "0", "-0": "0", "0.0": "0", "-0e5": "0", "42": "42", "-42": "-42", "42.0": "42", "4.2e1": "42", "420e-1": "42",
 		"0.42E+2": "42", "1.50": "1.5", "12345678901234567890123": "12345678901234567890123", "0.001": "0.001",
+		"-9007199254740993": "-9007199254740993", "1e20": "100000000000000000000", "9007199254740992.0": "9007199254740992",
 	} {
 		if got, err := jsonKey("n", `{"n":`+literal+"}"); got != want || err != nil {
 			t.Errorf("%s: %q, %v; want %q", literal, got, err, want)
+		}
+	}
+}
+
+func jsonHash(body string) (string, error) {
+	return JSONHash(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)))
+}
+
+func TestJSONHash_EqualOnlyForEqualDocuments(t *testing.T) {
+	seen := map[string]string{}
+	for _, equal := range [][]string{
+		{`{"a":1,"b":{"c":"é/😀","d":[]}}`, "\ufeff" + ` { "b" : {"d":[ ], "\u0063":"\u00E9\/\ud83d\ude00"}, "a":1 } `},
+		{`{"a":1}`}, {`{"a":"1"}`}, {`{"a":1.0}`}, {`{"A":1}`}, {`{"a":[1]}`}, {`{"a":1} {"a":1}`},
+		{`{"a":1,"a":2}`}, {`{"a":2,"a":1}`}, {`{"a":null}`}, {`{}`}, {`[]`}, {`[{}]`},
+		{`[1,2]`}, {`[2,1]`}, {`[12]`}, {`[[1],2]`}, {`[[1,2]]`}, {`["a","b"]`}, {`["ab"]`},
+		{`9007199254740992`}, {`9007199254740993`}, {`1e999`},
+		{"\"\xb6\xa9\""}, {"\"\xb5\xa5\""}, {`"\ud800"`}, {`"\ud801"`}, {`"\ufffd"`},
+	} {
+		want, _ := jsonHash(equal[0])
+		if other, ok := seen[want]; ok {
+			t.Errorf("%s and %s have the same hash", other, equal[0])
+		}
+		seen[want] = equal[0]
+
+		for _, body := range equal {
+			if got, err := jsonHash(body); got != want || err != nil {
+				t.Errorf("%s: %s, %v; want %s", body, got, err, want)
+			}
+		}
+	}
+
+	for _, body := range []string{"", " ", "a=1", `{"a":1`, `{"a":1}x`} {
+		if got, err := jsonHash(body); reasonOf(err) != admit.BadKey {
+			t.Errorf("%q: %s, %v", body, got, err)
 		}
 	}
 }
@@ -80,6 +121,7 @@ func FuzzJSON(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, body string) {
+		_, _ = jsonHash(body) // It must not panic.
 		got, err := jsonKey("id", body)
 		if err != nil {
 			var key *admit.KeyError
@@ -93,21 +135,21 @@ func FuzzJSON(f *testing.F) {
 		var same float64
 		switch {
 		case json.Unmarshal([]byte(body), &text) == nil:
-			if text.ID != got {
+			if text.ID != got && text.ID != "" {
 				t.Fatalf("%q gave %q, encoding/json has %q", body, got, text.ID)
 			}
 		case json.Unmarshal([]byte(body), &number) == nil:
-			if _, err := fmt.Sscan(got, &same); err != nil || same != number.ID {
+			if _, err := fmt.Sscan(got, &same); err != nil || same != number.ID && number.ID != 0 {
 				t.Fatalf("%q gave %q, encoding/json has %v", body, got, number.ID)
 			}
-		case !json.Valid([]byte(body)):
-			t.Fatalf("%q is no JSON, and gave %q", body, got)
+		case json.NewDecoder(strings.NewReader(strings.TrimPrefix(body, "\ufeff"))).Decode(new(json.RawMessage)) != nil:
+			t.Fatalf("%q is not JSON, but gave %q", body, got)
 		}
 	})
 }
 
-// TestBodyEncodings: a thousand random writings of one resource give one value, and of another another.
-func TestBodyEncodings(t *testing.T) {
+// Random encodings of one resource give one value, and different resources give different values.
+func TestJSON_RandomEncodings(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	values := map[string]string{} // value → resource
 	for _, resource := range []string{"a", "b", "ab", "a b", `a"b\c/`, "é", "😀", "\x00\x1f", "42", "4.2", "{a}", "\u2028"} {
@@ -122,7 +164,7 @@ func TestBodyEncodings(t *testing.T) {
 				first = got
 			}
 			if got != first {
-				t.Fatalf("%s gave %q, another writing %q", body, got, first)
+				t.Fatalf("%s gave %q, another encoding %q", body, got, first)
 			}
 		}
 		if other, taken := values[first]; taken {
@@ -132,7 +174,7 @@ func TestBodyEncodings(t *testing.T) {
 	}
 }
 
-// randomJSON writes {"order":{"id":resource}} with members, spaces and escapes by chance.
+// randomJSON writes {"order":{"id":resource}} with random other members, spaces and escapes.
 func randomJSON(random *rand.Rand, resource string) string {
 	space := func() string { return strings.Repeat(" ", random.IntN(2)) + strings.Repeat("\n", random.IntN(2)) }
 	str := func(s string) string {

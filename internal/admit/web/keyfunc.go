@@ -27,7 +27,7 @@ func Keyed[C comparable](name string, value Value[C]) Value[C] {
 // error, and at the first empty key, which would go unnoticed in the joined key.
 func Join[C comparable, F ~func(C) (string, error)](keys []F) F {
 	admit.RequireKeys("Join", keys)
-	return newKeyFunc(&keySource[C]{value: func(request C) (string, error) {
+	return newKeyFunc(&keySource[C]{isJoined: true, value: func(request C) (string, error) {
 		parts := make([]string, len(keys))
 		for i, key := range keys {
 			part, err := key(request)
@@ -50,7 +50,7 @@ func Named[C comparable](name string, key Value[C]) Value[C] {
 	if source == nil {
 		return Keyed(name, key)
 	}
-	return newKeyFunc(&keySource[C]{name: name, value: func(request C) (string, error) {
+	return newKeyFunc(&keySource[C]{name: name, isJoined: source.isJoined, value: func(request C) (string, error) {
 		value, err := source.value(request)
 		return admit.WithoutBraces(value), err
 	}})
@@ -58,8 +58,9 @@ func Named[C comparable](name string, key Value[C]) Value[C] {
 
 // keySource is a key function taken apart.
 type keySource[C comparable] struct {
-	name  string   // empty for a joined key
-	value Value[C] // returns the escaped value
+	name     string // empty for a joined key, unless Named gave it one
+	isJoined bool
+	value    Value[C] // returns the escaped value
 }
 
 // Error lets a keySource travel as the error of a key function. See newKeyFunc.
@@ -82,7 +83,7 @@ func newKeyFunc[C comparable](source *keySource[C]) Value[C] {
 		value, err := source.value(request)
 		switch {
 		case err != nil || value == "":
-			return "", err
+			return "", asKeyError(err)
 		case source.name == "":
 			return value, nil
 		default:
@@ -103,6 +104,18 @@ func sourceOf[C comparable](key Value[C]) *keySource[C] {
 	_, err := key(zero)
 	errors.As(err, &source)
 	return source
+}
+
+// asKeyError marks the error of a user's own function as a bad key, so that RefusalOf treats it as
+// the middleware does.
+func asKeyError(err error) error {
+	if err == nil {
+		return nil
+	}
+	if keyErr := (*admit.KeyError)(nil); errors.As(err, &keyErr) {
+		return err
+	}
+	return admit.Invalid("the request carries no usable key", err)
 }
 
 func quoted(s string) string { return strconv.Quote(s) }

@@ -30,15 +30,20 @@ func Param[C comparable](name string, find func(C) PathParam) Value[C] {
 		case p.Value == "":
 			return "", admit.Missing(what)
 		case p.Unclear:
-			return "", admit.Malformed(what, nil)
+			return "", admit.Invalid(what+` is ambiguous; write a plus sign as "%2B" and a space as "%20"`, nil)
 		case !p.Escaped:
 			return p.Value, nil
 		}
 
 		decoded, err := url.PathUnescape(p.Value)
 		if err != nil {
-			return "", admit.Malformed(what, err)
+			return "", BadEscape(what, err)
 		}
 		return decoded, nil
 	})
+}
+
+// BadEscape returns the error for a value that is not correctly percent-encoded.
+func BadEscape(what string, cause error) error {
+	return admit.Invalid(what+` contains a "%" that is not percent-encoded`, cause)
 }

@@ -1,44 +1,30 @@
 package web
 
 import (
-	"bytes"
-	"io"
+	"errors"
 	"net/http"
+
+	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// readAhead reads a body of up to limit bytes before the lock is asked for. Over HTTP/1 the server sees that a client
-// has gone only when it has nothing more to read from it: with the body on the connection, a caller that nobody waits
-// for would keep its place in the queue. Besides, no lock is held then while a slow client sends.
+// prefetch buffers a body that the key does not need, before the lock is requested. An HTTP/1
+// server notices that a client has left only after it has read the whole body, so such a request
+// would otherwise keep its place in the queue. Also, no lock is held while a slow client sends.
 //
-// A body of unknown length may go on for as long as the handler talks to its client, and one that the client keeps back
-// until it is asked for (Expect: 100-continue) is not to be asked for in vain: both stay unread.
-func readAhead(r *http.Request, limit int64) {
-	if r.ProtoMajor != 1 || r.ContentLength < 1 || r.ContentLength > limit || r.Header.Get("Expect") != "" {
-		return
+// It returns an error only if the body timed out. After any other problem, such as a full budget,
+// the handler reads the body, or gets the read error, as it would without the lock.
+func (scope *bodyScope) prefetch(r *http.Request) error {
+	// A body of unknown length may be a stream that lasts as long as the handler. With
+	// "Expect: 100-continue" the client wants to send the body only if it will be used.
+	isOnItsWay := r.ContentLength > 0 && r.Header.Get("Expect") == ""
+	if r.ProtoMajor != 1 || !isOnItsWay || given(r) != nil {
+		return nil
 	}
-	if given(r) != nil || r.Body == nil {
-		return
+
+	scope.reservation.isOptional = true
+	var keyErr *admit.KeyError
+	if err := scope.buffer(r); errors.As(err, &keyErr) && keyErr.Reason == admit.BodyTimeout {
+		return err
 	}
-	data, err := readUpTo(r, limit)
-	switch {
-	case err != nil:
-		giveBack(r, data, failing{err}) // the handler's to see, where it comes
-	case int64(len(data)) > limit:
-		giveBack(r, data, r.Body) // a middleware further out makes more of it than was sent
-	default:
-		GiveBody(r, data)
-	}
+	return nil
 }
-
-// giveBack makes data, and then rest, what is read from r.Body.
-func giveBack(r *http.Request, data []byte, rest io.Reader) {
-	r.Body = struct {
-		io.Reader
-		io.Closer
-	}{io.MultiReader(bytes.NewReader(data), rest), r.Body}
-}
-
-// failing is the end of a body that could not be read.
-type failing struct{ err error }
-
-func (f failing) Read([]byte) (int, error) { return 0, f.err }

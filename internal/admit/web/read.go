@@ -1,6 +1,7 @@
 package web
 
 import (
+	"errors"
 	"net/http"
 
 	"github.com/latchkit/latchkit/internal/admit"
@@ -8,8 +9,10 @@ import (
 
 // ReadSettings say how a request is read before its lock is taken.
 type ReadSettings struct {
-	// MaxBody is how much of a body is read before the lock is requested.
+	// MaxBody is the size limit of a buffered body.
 	MaxBody int64
+	// Fingerprint says how replay tells a retry from another request with the same key.
+	Fingerprint FingerprintMode
 }
 
 func defaultReadSettings() ReadSettings { return ReadSettings{MaxBody: defaultMaxBody} }
@@ -18,23 +21,78 @@ func defaultReadSettings() ReadSettings { return ReadSettings{MaxBody: defaultMa
 type RequestReader interface {
 	// Key reads the request's key.
 	Key() (string, error)
+	// FingerprintValue calls the function given to WithFingerprint. It is used only with
+	// CustomFingerprint.
+	FingerprintValue() (string, error)
+}
+
+// bodyLimitDetector is implemented by a RequestReader whose framework has its own error for a body
+// that is too large.
+type bodyLimitDetector interface {
+	IsBodyLimitError(err error) bool
 }
 
 // readRequest reads the key and the fingerprint of r. The caller must call release when the request
-// is over, also after an error.
-func (s *Settings) readRequest(r *http.Request, x RequestReader) (request admit.Request, release func(), err error) {
-	release = func() {}
+// is over, also after an error. It returns a body that the handler has not read to the budget.
+func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader) (request admit.Request, release func(), err error) {
+	if r.Body == nil || r.Body == http.NoBody {
+		request, err = s.identify(r, x, func() {})
+		return request, func() {}, err
+	}
 
-	capBody(r, s.MaxBody)
+	// A user's function may replace or wrap r.Body, so the scope is renewed after each has run.
+	res := new(reservation)
+	enterScope := func() {
+		if r.Body != nil && scopeOf(r).reservation != res {
+			r.Body = &bodyScope{ReadCloser: r.Body, limit: s.MaxBody, writer: w, reservation: res}
+		}
+	}
+	hasPanicked := true
+	defer func() {
+		r.Body = *bodySlot(r)
+		if hasPanicked { // The caller never gets release.
+			res.release()
+		}
+	}()
+
+	request, err = s.identify(r, x, enterScope)
+	staysUnread := r.Body == nil || s.Replay > 0 && s.Fingerprint == NoFingerprint
+	if err == nil && request.Key != "" && !staysUnread {
+		enterScope()
+		err = scopeOf(r).prefetch(r)
+	}
+
+	hasPanicked = false
+	return request, res.release, recognizeBodyLimit(x, err)
+}
+
+// identify reads the key and the fingerprint, and calls beforeEach before either.
+func (s *Settings) identify(r *http.Request, x RequestReader, beforeEach func()) (request admit.Request, err error) {
+	beforeEach()
 	request.Key, err = x.Key()
-	if err == nil && request.Key != "" && s.Replay > 0 {
-		request.Fingerprint, err = fingerprint(r)
-	}
-	uncapBody(r)
-	if err != nil || request.Key == "" {
-		return request, release, err
+	if err != nil || request.Key == "" || s.Replay == 0 {
+		return request, err
 	}
 
-	readAhead(r, s.MaxBody)
-	return request, release, nil
+	beforeEach()
+	switch s.Fingerprint {
+	case DefaultFingerprint:
+		request.Fingerprint, err = defaultFingerprint(r)
+	case CustomFingerprint:
+		request.Fingerprint, err = customFingerprint(r, x)
+	case NoFingerprint:
+	}
+	return request, err
+}
+
+// recognizeBodyLimit turns err into a 413 if the framework's own body limit caused it.
+func recognizeBodyLimit(x RequestReader, err error) error {
+	detector, ok := x.(bodyLimitDetector)
+	if err == nil || !ok {
+		return err
+	}
+	if keyErr := (*admit.KeyError)(nil); errors.As(err, &keyErr) && detector.IsBodyLimitError(keyErr.Cause) {
+		return overServerLimit(keyErr.Cause)
+	}
+	return err
 }

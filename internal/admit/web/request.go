@@ -1,8 +1,10 @@
 package web
 
 import (
+	"fmt"
 	"net/http"
 	"net/textproto"
+	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
@@ -21,6 +23,9 @@ func Header(name string) Value[*http.Request] {
 	}
 }
 
+// maxCookies is the default limit of net/http.
+const maxCookies = 3000
+
 // Cookie reads a cookie.
 func Cookie(name string) Value[*http.Request] {
 	admit.RequireName("Cookie", name)
@@ -29,6 +34,11 @@ func Cookie(name string) Value[*http.Request] {
 		var values []string
 		for _, cookie := range r.CookiesNamed(name) {
 			values = append(values, cookie.Value)
+		}
+
+		// Past its limit net/http returns no cookies at all.
+		if len(values) == 0 && strings.Count(strings.Join(r.Header["Cookie"], ";"), ";") >= maxCookies {
+			return "", admit.Invalid(fmt.Sprintf("the request has more than %d cookies", maxCookies), nil)
 		}
 		return admit.Only(what, values...)
 	}

@@ -46,7 +46,7 @@ type Exchange interface {
 // Serve runs the handler of x under the lock. A Rejection is what is still to be answered: see Replay and httplock.RefusalOf.
 func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *admit.Rejection {
 	route := x.Route()
-	request, release, err := s.readRequest(r, x)
+	request, release, err := s.readRequest(w, r, x)
 	defer release()
 	if err == nil && request.Key != "" {
 		request.Operation, err = s.operation(r, route)

@@ -1,6 +1,7 @@
 package adaptertest
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"strings"
@@ -9,38 +10,50 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// request is what is sent, and what is to come of it.
+// request is a request and its expected key or rejection.
 type request struct {
 	name   string
 	key    Key
 	target string // "/o/42" unless set
 	header http.Header
 	body   string
-	want   string // the key; empty: 400
+	want   string // the key; empty if the request is rejected
+	status int    // of the rejection; 400 unless set
+	detail string // what the rejection must mention
 }
 
 func (h HTTP) table(t *testing.T, proto string, requests []request) {
 	for _, q := range requests {
 		t.Run(q.name, func(t *testing.T) {
-			locker := newRecorder(t)
-			ran := false
-			service := h.start(t, proto, Route{Path: "/o/:id", Key: q.key, Options: HTTPOptions{Options: Options{Locker: locker}},
-				Handler: func(w http.ResponseWriter, _ *http.Request) error { ran = true; return answer(w, nil) }})
-			if q.target == "" {
-				q.target = "/o/42"
-			}
-			got := service.do(t.Context(), http.MethodPost, q.target, q.header, strings.NewReader(q.body))
-			keys := locker.take()
-			if q.want == "" {
-				if got.status != http.StatusBadRequest || ran || len(keys) != 0 {
-					t.Errorf("%+v, keys %q, ran %v; want 400 and neither", got, keys, ran)
-				}
-				return
-			}
-			if got.status != http.StatusCreated || len(keys) != 1 || keys[0] != q.want {
-				t.Errorf("%+v, keys %q; want %q", got, keys, q.want)
-			}
+			q.check(t, func(route Route, target string) reply {
+				return h.start(t, proto, route).do(t.Context(), http.MethodPost, target, q.header, strings.NewReader(q.body))
+			})
 		})
+	}
+}
+
+// check has send mount a route with q's key function and post q to it, and checks the result.
+func (q request) check(t *testing.T, send func(route Route, target string) reply) {
+	locker := newRecorder(t)
+	ran := false
+	got := send(Route{
+		Method: http.MethodPost, Path: "/o/:id", Key: q.key, Options: HTTPOptions{Options: Options{Locker: locker}},
+		Handler: func(w http.ResponseWriter, _ *http.Request) error { ran = true; return answer(w, nil) },
+	}, cmp.Or(q.target, "/o/42"))
+	keys := locker.take()
+
+	if q.want != "" {
+		if got.status != http.StatusCreated || len(keys) != 1 || keys[0] != q.want {
+			t.Errorf("%+v, keys %q; want %q", got, keys, q.want)
+		}
+		return
+	}
+
+	if want := cmp.Or(q.status, http.StatusBadRequest); got.status != want || ran || len(keys) != 0 {
+		t.Errorf("%+v, keys %q, ran %v; want %d and neither", got, keys, ran, want)
+	}
+	if detail := got.problem().Detail; !strings.Contains(detail, q.detail) {
+		t.Errorf("the detail is %q, want %q in it", detail, q.detail)
 	}
 }
 
@@ -64,8 +77,8 @@ func keys(t *testing.T, h HTTP, proto string) {
 		{name: "json in another case", key: from("json", "id"), header: jsonType, body: `{"ID":7}`, want: "id:7"},
 		{name: "body", key: Key{From: "body"}, body: "abc",
 			want: "body:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad"},
-		{name: "R12 join", key: join(from("query", "a"), from("query", "b")), target: "/o/42?a=x:y&b=z", want: core.JoinKey(`a:x\:y`, "b:z")},
-		{name: "R12 join, other parts", key: join(from("query", "a"), from("query", "b")), target: "/o/42?a=x&b=y:z", want: core.JoinKey("a:x", `b:y\:z`)},
+		{name: "join", key: join(from("query", "a"), from("query", "b")), target: "/o/42?a=x:y&b=z", want: core.JoinKey(`a:x\:y`, "b:z")},
+		{name: "join, other parts", key: join(from("query", "a"), from("query", "b")), target: "/o/42?a=x&b=y:z", want: core.JoinKey("a:x", `b:y\:z`)},
 		{name: "join of one body", key: join(from("json", "a"), from("json", "b")), header: jsonType, body: `{"a":1,"b":2}`, want: core.JoinKey("a:1", "b:2")},
 		{name: "named join", key: named("pair", join(id, from("query", "b"))), target: "/o/42?b=1", want: core.JoinKey("pair", "id:42", "b:1")},
 		{name: "a value stays one", key: named("user", id), target: "/o/7:checkout", want: `user:7\:checkout`},
@@ -90,14 +103,13 @@ func unusableKeys(t *testing.T, h HTTP, proto string) {
 		{name: "no header", key: from("header", "K")},
 		{name: "empty header", key: from("header", "K"), header: head("")},
 		{name: "header twice", key: from("header", "K"), header: head("1", "2")},
-		{name: "header twice the same", key: from("header", "K"), header: head("1", "1")},
 		{name: "no query", key: from("query", "q")},
 		{name: "empty query", key: from("query", "q"), target: "/o/42?q="},
 		{name: "query twice", key: from("query", "q"), target: "/o/42?q=1&q=2"},
 		{name: "query twice, letter case apart", key: from("query", "q"), target: "/o/42?q=1&Q=2"},
 		{name: "query beside a form", key: from("query", "q"), target: "/o/42?q=1", header: formType, body: "q=2"},
 		{name: "query beside JSON", key: from("query", "q"), target: "/o/42?q=1", header: jsonType, body: `{"Q":2}`},
-		{name: "query twice in disguise", key: from("query", "q"), target: "/o/42?q=1&%71=2"},
+		{name: "query twice with an escape", key: from("query", "q"), target: "/o/42?q=1&%71=2"},
 		{name: "malformed query", key: from("query", "q"), target: "/o/42?q=%zz"},
 		{name: "semicolon", key: from("query", "q"), target: "/o/42?q=1;q=2"},
 		{name: "no cookie", key: from("cookie", "s")},
@@ -107,20 +119,15 @@ func unusableKeys(t *testing.T, h HTTP, proto string) {
 		{name: "form field beside the query", key: from("form", "f"), target: "/o/42?f=1", header: formType, body: "f=2"},
 		{name: "form field empty", key: from("form", "f"), header: formType, body: "f="},
 		{name: "form field twice", key: from("form", "f"), header: formType, body: "f=1&f=2"},
-		{name: "malformed form", key: from("form", "f"), header: formType, body: "f=1&x=%zz"},
-		{name: "no form", key: from("form", "f"), header: jsonType, body: "f=1"},
-		{name: "no content type", key: from("form", "f"), body: "f=1"},
 		{name: "multipart without boundary", key: from("form", "f"), header: multi, body: "f=1"},
 		{name: "form field beside a file", key: from("form", "f"), header: http.Header{"Content-Type": {"multipart/form-data; boundary=b"}},
 			body: "--b\r\nContent-Disposition: form-data; name=\"f\"; filename=\"f\"\r\n\r\n2\r\n" + multipartOf("f=1")},
 		{name: "empty body", key: Key{From: "body"}},
-		{name: "a quote that does not end", key: from("header", "Idempotency-Key"), header: http.Header{"Idempotency-Key": {`"8e03`}}},
-		{name: "a quote that does not begin", key: from("header", "Idempotency-Key"), header: http.Header{"Idempotency-Key": {`8e03"`}}},
+		{name: "no closing quote", key: from("header", "Idempotency-Key"), header: http.Header{"Idempotency-Key": {`"8e03`}}},
+		{name: "no opening quote", key: from("header", "Idempotency-Key"), header: http.Header{"Idempotency-Key": {`8e03"`}}},
 		{name: "nothing in quotes", key: from("header", "Idempotency-Key"), header: http.Header{"Idempotency-Key": {`""`}}},
 		{name: "a key of several KB", key: from("header", "K"), header: head(strings.Repeat("k", 5000))},
 		{name: "a key of several KB in JSON", key: from("json", "k"), header: jsonType, body: `{"k":"` + strings.Repeat("k", 100_000) + `"}`},
-		{name: "JSON as a form", key: from("json", "k"), header: formType, body: `{"k":1}`},
-		{name: "JSON as text", key: from("json", "k"), header: http.Header{"Content-Type": {"text/plain"}}, body: `{"k":1}`},
 		{name: "JSON beside the query", key: from("json", "k"), target: "/o/42?k=2", header: jsonType, body: `{"k":1}`},
 		{name: "custom error", key: custom("", errors.New("secret"))},
 		{name: "custom empty", key: custom("", nil)},
@@ -129,10 +136,10 @@ func unusableKeys(t *testing.T, h HTTP, proto string) {
 		j("absent", `{"order":{}}`), j("no parent", `{}`), j("null", `{"order":{"id":null}}`), j("null parent", `{"order":null}`),
 		j("empty", `{"order":{"id":""}}`), j("bool", `{"order":{"id":true}}`), j("object", `{"order":{"id":{}}}`),
 		j("array", `{"order":{"id":[1]}}`), j("array as parent", `{"order":[{"id":1}]}`), j("no body", ``),
-		j("twice", `{"order":{"id":1,"id":2}}`), j("twice the same", `{"order":{"id":1,"id":1}}`),
-		j("other case", `{"order":{"id":1,"ID":2}}`), j("other case of the parent", `{"Order":{"id":1},"order":{"id":1}}`),
-		j("twice in disguise", `{"order":{"id":1,"\u0069d":2}}`), j("twice at the end", `{"order":{"id":1},"x":[],"order":1}`),
-		j("two documents", `{"order":{"id":1}} {"order":{"id":2}}`), j("cut off", `{"order":{"id":1}`), j("no json", `order.id=1`),
-		j("half a surrogate", `{"order":{"id":"\ud800"}}`), j("no UTF-8", "{\"order\":{\"id\":\"\xff\"}}"),
+		j("twice", `{"order":{"id":1,"id":2}}`),
+		j("other case", `{"order":{"id":1,"ID":2}}`), j("other case of the parent", `{"Order":{"id":2},"order":{"id":1}}`),
+		j("twice with an escape", `{"order":{"id":1,"\u0069d":2}}`), j("twice at the end", `{"order":{"id":1},"x":[],"order":{"id":2}}`),
+		j("two documents", `{"order":{"id":1}} {"order":{"id":2}}`), j("cut off", `{"order":{"id":1}`), j("invalid", `order.id=1`),
+		j("half a surrogate", `{"order":{"id":"\ud800"}}`), j("invalid UTF-8", "{\"order\":{\"id\":\"\xff\"}}"),
 	})
 }

@@ -2,24 +2,25 @@ package adaptertest
 
 import "net/http"
 
-// Key is a key function, by its name.
+// Key describes a key function independently of the adapter.
 type Key struct {
-	From   string // "param", "query", "header", "cookie", "form", "json", "body", "named", "join", "custom"
+	From   string // "param", "query", "header", "cookie", "form", "json", "body", "jsonhash", "named", "join", "int", "uuid", "custom"
 	Name   string
-	Of     []Key // of "named" and "join"
+	Of     []Key // the arguments of "named", "join", "int" and "uuid"
 	Custom func(*http.Request) (string, error)
 }
 
 // Keys are the key functions of an adapter.
 type Keys[K any] struct {
 	Param, Query, Header, Cookie, Form, JSON func(name string) K
-	BodyHash                                 func() K
+	Int, UUID                                func(key K) K
+	BodyHash, JSONHash                       func() K
 	Named                                    func(name string, key K) K
 	Join                                     func(keys ...K) K
 	Custom                                   func(key func(*http.Request) (string, error)) K
 }
 
-// Make makes the adapter's key function for k.
+// Make returns the adapter's key function for k.
 func (ks Keys[K]) Make(k Key) K {
 	parts := make([]K, len(k.Of))
 	for i, part := range k.Of {
@@ -28,6 +29,12 @@ func (ks Keys[K]) Make(k Key) K {
 	switch k.From {
 	case "body":
 		return ks.BodyHash()
+	case "jsonhash":
+		return ks.JSONHash()
+	case "int":
+		return ks.Int(parts[0])
+	case "uuid":
+		return ks.UUID(parts[0])
 	case "named":
 		return ks.Named(k.Name, parts[0])
 	case "join":

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// RunPaths runs the cases in which the engine of a framework takes part: how it finds routes and parameters.
+// RunPaths runs the cases that depend on how the router finds routes and parameters.
 func RunPaths(t *testing.T, h HTTP) {
 	quiet(t)
 	for _, c := range httpCases {
@@ -21,7 +21,7 @@ func RunPaths(t *testing.T, h HTTP) {
 	t.Run("random paths", func(t *testing.T) { randomPaths(t, h) })
 }
 
-// randomPaths: a hundred random writings of one resource's path have one key, and another resource has another.
+// randomPaths checks that random encodings of a path have one key, and different paths different keys.
 func randomPaths(t *testing.T, h HTTP) {
 	random := rand.New(rand.NewPCG(3, 4))
 	keyOf := keyOfPath(t, h)
@@ -34,7 +34,7 @@ func randomPaths(t *testing.T, h HTTP) {
 		for range 100 {
 			path := randomPath(random, resource)
 			if key := keyOf(path); key != first || key == "" {
-				t.Fatalf("%s has the key %q, another writing of %q %q", path, key, resource, first)
+				t.Fatalf("%s has the key %q, another encoding of %q %q", path, key, resource, first)
 			}
 		}
 		if other, taken := resources[first]; taken {
@@ -44,7 +44,7 @@ func randomPaths(t *testing.T, h HTTP) {
 	}
 }
 
-// FuzzPath: two paths have one key if and only if they name one resource.
+// FuzzPath checks that two paths have one key if and only if they name one resource.
 func FuzzPath(f *testing.F, h HTTP) {
 	f.Add("a", "a", uint64(1))
 	f.Add("a%62", "ab", uint64(2))
@@ -67,7 +67,7 @@ func FuzzPath(f *testing.F, h HTTP) {
 	})
 }
 
-// keyOfPath returns what gives the key that the adapter finds in a path, without a connection.
+// keyOfPath returns a function that reports the key that the adapter reads from a path.
 func keyOfPath(t *testing.T, h HTTP) func(path string) string {
 	locker := newRecorder(t)
 	handler := h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}},
@@ -78,7 +78,7 @@ func keyOfPath(t *testing.T, h HTTP) func(path string) string {
 	}
 }
 
-// randomPath writes the path of a resource, and escapes by chance what need not be.
+// randomPath returns the path of a resource with random optional escapes.
 func randomPath(random *rand.Rand, resource string) string {
 	path := "/o/"
 	for i := range len(resource) {
@@ -94,7 +94,7 @@ func randomPath(random *rand.Rand, resource string) string {
 	return path
 }
 
-// isPathChar tells whether RFC 3986 lets c stand in a segment as it is.
+// isPathChar reports whether RFC 3986 allows c in a path segment without escaping.
 func isPathChar(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~!$&'()*+,;=:@", c) >= 0
 }

@@ -6,24 +6,26 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Way is a usual way of a framework's handlers to read a value.
+// Way is a usual way in which a framework's handlers read a value.
 type Way struct {
 	// Name is what a handler calls.
 	Name string
-	// With are the key functions that stand before such a handler: "param", "query", "form", "json", "cookie", "header".
+	// With lists the key functions that suit such a handler: "param", "query", "form", "json",
+	// "cookie" or "header".
 	With string
-	// Read returns what the handler finds under "order". Nothing, and an error, are answers too: such a handler turns the
-	// request away by itself.
+	// Read returns the value of "order". After an empty value or an error, a handler would reject
+	// the request itself.
 	Read func(r *http.Request) (string, error)
 }
 
-// wire is a request, in the parts that say where a value stands and how it is to be parsed.
+// wire holds the parts of a request that decide where a value is and how it is parsed.
 type wire struct{ method, path, query, contentType, cookie, body string }
 
 func (w wire) request() (*http.Request, error) {
@@ -41,7 +43,7 @@ func (w wire) request() (*http.Request, error) {
 	return http.ReadRequest(bufio.NewReader(strings.NewReader(text)))
 }
 
-// The requests of which two were once at work on one order, and their like.
+// crafted are requests in which different ways of reading could find different orders.
 var crafted = []wire{
 	{"POST", "7", "", "application/json", "", `{"order":"1"}`},
 	{"POST", "7", "", "application/xml", "", `{"order":"1","x":"<r><Order>42</Order></r>"}`},
@@ -58,6 +60,7 @@ var crafted = []wire{
 	{"POST", "7", "order=1", "application/json", "", `{"Order":"42"}`},
 	{"POST", "7", "order=1", "application/xml", "", `<r><Order>42</Order></r>`},
 	{"DELETE", "7", "order=1", "application/json", "", `{"order":"42"}`},
+	{"POST", "7", "order=&order=1", "", "", ""},
 	{"POST", "7", "ORDER=42&order=1", "", "", ""},
 	{"POST", "%342", "", "", "order=%342", ""},
 	{"POST", "a+b%62", "", "", "order=a+b", ""},
@@ -73,7 +76,8 @@ func multipartOf(fields ...string) string {
 	return text + "--b--\r\n"
 }
 
-// RunReading makes requests by chance, and looks whether the key is what the handler reads, in whatever way.
+// RunReading checks with random requests that the key is what the handler reads, in every way of
+// reading, and that a request that names one order is not rejected.
 func RunReading(t *testing.T, h HTTP) {
 	quiet(t)
 	read := reading(t, h)
@@ -86,16 +90,23 @@ func RunReading(t *testing.T, h HTTP) {
 			accepted[from]++
 		}
 	}
+	for range 150 {
+		from, w := unambiguousWire(random)
+		if !slices.Contains(read(t, w), from) {
+			t.Errorf("%+v\nnames one order, but %s rejects it", w, from)
+		}
+	}
+
 	for _, way := range h.Ways {
 		for from := range strings.FieldsSeq(way.With) {
 			if accepted[from] < 10 {
-				t.Errorf("%s: only %d requests were let in", from, accepted[from])
+				t.Errorf("%s: only %d requests were admitted", from, accepted[from])
 			}
 		}
 	}
 }
 
-// FuzzReading looks whether the key is what the handler reads.
+// FuzzReading checks that the key is what the handler reads.
 func FuzzReading(f *testing.F, h HTTP) {
 	for _, w := range crafted {
 		f.Add(w.method, w.path, w.query, w.contentType, w.cookie, w.body)
@@ -108,8 +119,8 @@ func FuzzReading(f *testing.F, h HTTP) {
 
 var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}
 
-// reading returns what sends a request to each pair of a key function and a handler that reads so, compares, and tells
-// which key functions have let it in.
+// reading returns a function that sends a request to every pair of a key function and a way of
+// reading, compares key and value, and returns the key functions that admitted the request.
 func reading(t *testing.T, h HTTP) func(*testing.T, wire) []string {
 	locker := newRecorder(t)
 	var found string
@@ -131,7 +142,7 @@ func reading(t *testing.T, h HTTP) func(*testing.T, wire) []string {
 			pairs = append(pairs, pair{from, way, h.Mount(t, routes...)})
 		}
 	}
-	return func(t *testing.T, w wire) (letIn []string) {
+	return func(t *testing.T, w wire) (admitted []string) {
 		t.Helper()
 		for _, p := range pairs {
 			r, err := w.request()
@@ -143,16 +154,16 @@ func reading(t *testing.T, h HTTP) func(*testing.T, wire) []string {
 			if len(keys) == 0 {
 				continue
 			}
-			letIn = append(letIn, p.from)
+			admitted = append(admitted, p.from)
 			if failed == nil && found != "" && keys[0] != admit.Key("order", found) {
-				t.Errorf("%+v\nhas by %s the key %q, and %s finds %q", w, p.from, keys[0], p.way.Name, found)
+				t.Errorf("%+v\n%s gives the key %q, but %s finds %q", w, p.from, keys[0], p.way.Name, found)
 			}
 		}
-		return letIn
+		return admitted
 	}
 }
 
-// randomWire makes a request in which the order may stand anywhere, as anything, under any name that looks like it.
+// randomWire returns a request that may have the order anywhere, in any form, under any similar name.
 func randomWire(random *rand.Rand) wire {
 	one := func(of ...string) string { return of[random.IntN(len(of))] }
 	rarely := func(s string) string {
@@ -207,4 +218,56 @@ func randomWire(random *rand.Rand) wire {
 		w.contentType = one("\u00a0", ";", "x ") + w.contentType
 	}
 	return w
+}
+
+// unambiguousWire returns a request that gives the order 42 where the key function from looks, and
+// perhaps elsewhere too, in random spellings and among unrelated fields.
+func unambiguousWire(random *rand.Rand) (from string, w wire) {
+	one := func(of ...string) string { return of[random.IntN(len(of))] }
+	mix := func(separator, required string, optional ...string) string {
+		var parts []string
+		if required != "" {
+			parts = append(parts, required)
+		}
+		for random.IntN(3) > 0 {
+			parts = append(parts, one(optional...))
+		}
+		random.Shuffle(len(parts), func(i, j int) { parts[i], parts[j] = parts[j], parts[i] })
+		return strings.Join(parts, separator)
+	}
+
+	from = one("query", "form", "json", "cookie")
+	required := map[string]string{from: one("order=42", "%6frder=%342")}
+	pairs := []string{"order=42", "ORDER=42", "Order=", "orders=1", "sort_order=1", "note=50%", "a;b", "%zz=1", ""}
+	w = wire{method: one(methods...), path: "7", query: mix("&", required["query"], pairs...)}
+	w.cookie = mix("; ", "order=42", "order=42", `order="42"`, "x=1", "flag")
+
+	format := one("form", "json", "xml", "other")
+	if from == "form" || from == "json" {
+		format = from
+	}
+	if from == "form" {
+		w.method = one("POST", "PUT", "PATCH") // net/http reads no URL-encoded body otherwise.
+	}
+	switch {
+	case format == "json":
+		member := `"order":` + one("42", `"42"`, "42.0", "4.2e1", "420E-1", `"\u00342"`)
+		w.body = one("", " ", "\ufeff") + "{" + mix(",", member, member, `"Order":42`, `"x":{"order":1}`, `"y":1e999`, `"z":"\ud800"`) + "}"
+		w.contentType = one("application/json", "application/json", "text/plain", "application/vnd.api+json", urlEncoded, "")
+	case format == "form" && random.IntN(2) == 0:
+		w.contentType, w.body = urlEncoded, mix("&", required["form"], pairs...)
+	case format == "form":
+		w.contentType, w.body = multipartType, multipartOf(strings.Split(mix("&", "order=42", "Order=42", "x=1"), "&")...)
+	case format == "xml":
+		w.contentType = one("application/xml", "text/xml", "application/soap+xml")
+		w.body = "<r>" + mix("", "", "<order>42</order>", "<x><order>1</order></x>", "<note>order</note>") + "</r>"
+	default:
+		w.contentType, w.body = one("application/yaml", "application/toml", "image/png"), "note"
+	}
+
+	if w.contentType != "" {
+		mediaType, params, _ := strings.Cut(w.contentType, ";")
+		w.contentType = one(mediaType, strings.ToUpper(mediaType)) + one("", "; charset=utf-8", `;Charset="UTF-8"`, " ") + ";" + params
+	}
+	return from, w
 }

@@ -1,0 +1,86 @@
+package web
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/latchkit/latchkit/internal/admit"
+)
+
+// Responses are stored under these values, so a change would break retries during an upgrade.
+func TestFingerprint_IsStable(t *testing.T) {
+	request := func(contentType, body string) *http.Request {
+		r := httptest.NewRequest(http.MethodPost, "/pay?a=1", strings.NewReader(body))
+		r.Header.Set("Content-Type", contentType)
+		return r
+	}
+	parsed := request("application/x-www-form-urlencoded", "b=2&a=3")
+	if err := parsed.ParseForm(); err != nil {
+		t.Fatal(err)
+	}
+
+	for want, r := range map[string]*http.Request{
+		"edd0a759cb7d0d3e79a56f47fe56ba45": request("application/json", `{"amount":5}`),
+		"2f3e17335ef5c5d85a4ee28be4360dca": request("multipart/form-data; boundary=xyz", "--xyz\r\n\r\n1\r\n--xyz--"),
+		"964c4b6c5ecb5d164081220942486701": parsed,
+	} {
+		if got, err := defaultFingerprint(r); got != want || err != nil {
+			t.Errorf("%s: %s, %v; want %s", r.Header.Get("Content-Type"), got, err, want)
+		}
+	}
+
+	const want = "8216ad1310bc376d88539303e13b4f5f3ef06d46127dbe34498ca25c70b6c2f5"
+	if got, err := jsonHash(`{"b":[1,"x"],"a":null}`); got != want || err != nil {
+		t.Errorf("JSONHash: %s, %v; want %s", got, err, want)
+	}
+}
+
+func TestFingerprint_ConsumedBody(t *testing.T) {
+	drain := func(r *http.Request) { _, _ = io.Copy(io.Discard, r.Body) }
+	cases := map[string]struct {
+		body    string
+		chunked bool
+		outer   func(*http.Request)
+		want    admit.Reason
+	}{
+		"drained":          {"amount=5", false, drain, admit.Misuse},
+		"drained, chunked": {"amount=5", true, drain, admit.Misuse},
+		"partly read":      {"amount=5", false, func(r *http.Request) { _, _ = r.Body.Read(make([]byte, 3)) }, admit.Misuse},
+		"empty, chunked":   {"", true, func(*http.Request) {}, 0},
+		"shortened":        {"amount=5", false, func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("a=5")) }, 0},
+		"behind a prefetch": {"amount=5", false, func(r *http.Request) {
+			drain(r)
+			_, _ = read(t, Defaults(), r, constantKey)
+		}, admit.Misuse},
+	}
+
+	reasons := make(chan admit.Reason, 1)
+	for _, http2 := range []bool{false, true} {
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			cases[r.URL.Path[1:]].outer(r)
+			_, err := read(t, withReplay(), r, constantKey)
+			reasons <- reasonOf(err)
+		}))
+		server.EnableHTTP2 = http2
+		server.StartTLS()
+		t.Cleanup(server.Close)
+
+		for name, c := range cases {
+			body := io.Reader(strings.NewReader(c.body))
+			if c.chunked {
+				body = io.MultiReader(body)
+			}
+			response, err := server.Client().Post(server.URL+"/"+name, "application/json", body)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+			if got := <-reasons; got != c.want {
+				t.Errorf("%s over %s: %q, want %q", name, response.Proto, got, c.want)
+			}
+		}
+	}
+}

@@ -1,0 +1,201 @@
+package web
+
+import (
+	"bytes"
+	"encoding/xml"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// bodyFormat is the parser that a handler may choose for a body because of its Content-Type.
+type bodyFormat uint8
+
+const (
+	formatOther bodyFormat = iota // no framework binds it
+	formatURLEncoded
+	formatMultipart
+	formatJSON
+	formatXML
+	formatYAMLOrTOML
+	formatBSON
+	formatMsgPack
+	formatProtobuf
+)
+
+// boundTypes are the media types that gin or echo bind.
+var boundTypes = map[string]bodyFormat{
+	"application/x-www-form-urlencoded": formatURLEncoded,
+	"multipart/form-data":               formatMultipart,
+	"application/json":                  formatJSON,
+	"application/xml":                   formatXML,
+	"text/xml":                          formatXML,
+	"application/yaml":                  formatYAMLOrTOML,
+	"application/x-yaml":                formatYAMLOrTOML,
+	"application/toml":                  formatYAMLOrTOML,
+	"application/bson":                  formatBSON,
+	"application/msgpack":               formatMsgPack,
+	"application/x-msgpack":             formatMsgPack,
+	"application/x-protobuf":            formatProtobuf,
+}
+
+// formatOf returns the format that the Content-Type announces, in any spelling.
+func formatOf(r *http.Request) bodyFormat {
+	mediaType := mediaTypeOf(r)
+	if format, ok := boundTypes[mediaType]; ok || !strings.HasPrefix(mediaType, "application/") {
+		return format
+	}
+
+	switch {
+	case strings.HasSuffix(mediaType, "+json"):
+		return formatJSON
+	case strings.HasSuffix(mediaType, "+xml"):
+		return formatXML
+	default:
+		return formatOther
+	}
+}
+
+func isBoundByFrameworks(r *http.Request) bool { return boundTypes[mediaTypeOf(r)] != formatOther }
+
+// mediaTypeOf returns the first word of the Content-Type in lower case. It is at least as lenient
+// as net/http, gin and echo, which each cut the header in their own way.
+func mediaTypeOf(r *http.Request) string {
+	mediaType := strings.TrimSpace(r.Header.Get("Content-Type"))
+	isEnd := func(c rune) bool { return c == ';' || c == ',' || unicode.IsSpace(c) }
+	if end := strings.IndexFunc(mediaType, isEnd); end >= 0 {
+		mediaType = mediaType[:end]
+	}
+	return strings.ToLower(mediaType)
+}
+
+// decodedBody is [Body] for callers that parse it. It rejects a body that is still compressed,
+// because a middleware further in could decompress it to anything.
+func decodedBody(r *http.Request) ([]byte, error) {
+	body, err := Body(r)
+	if err == nil && isCompressed(r, body) {
+		return nil, unsupported("the body is compressed (gzip or another Content-Encoding); send it uncompressed")
+	}
+	return body, err
+}
+
+// isCompressed reports whether body is compressed. The Content-Encoding alone does not show that,
+// because decompressing middlewares often leave the header in place.
+func isCompressed(r *http.Request, body []byte) bool {
+	const gzipMagic, sampleSize = "\x1f\x8b\x08", 32
+
+	if bytes.HasPrefix(body, []byte(gzipMagic)) {
+		return true
+	}
+	if encoding := r.Header.Get("Content-Encoding"); encoding == "" || strings.EqualFold(encoding, "identity") {
+		return false
+	}
+	if format := formatOf(r); format == formatBSON || format == formatMsgPack {
+		return true // There is no telling for a binary format.
+	}
+
+	for i := 0; i < min(len(body), sampleSize); {
+		c, size := utf8.DecodeRune(body[i:])
+		if c == utf8.RuneError && size == 1 || unicode.IsControl(c) && !unicode.IsSpace(c) {
+			return true
+		}
+		i += size
+	}
+	return false
+}
+
+// inXML returns the values that encoding/xml could bind to f: those of the root element's
+// attributes and children. A syntax error ends the search, as it ends the handler's decoding.
+func (f field) inXML(body []byte) ([]string, error) {
+	decoder := xml.NewDecoder(bytes.NewReader(body))
+	decoder.CharsetReader = func(_ string, input io.Reader) (io.Reader, error) { return input, nil }
+
+	var values []string
+	var text []byte // of the current child, if it is named like f
+	depth, isInField := 0, false
+	for {
+		token, err := decoder.RawToken()
+		if err != nil {
+			return values, nil //nolint:nilerr // See the doc comment.
+		}
+
+		switch token := token.(type) {
+		case xml.StartElement:
+			switch depth++; {
+			case depth == 1:
+				values = append(values, f.inAttributes(token)...)
+			case depth == 2:
+				isInField, text = strings.EqualFold(token.Name.Local, f.name), nil
+			case depth > maxDepth:
+				return nil, nestedTooDeeply("XML", nil)
+			}
+		case xml.CharData:
+			if depth == 2 && isInField {
+				text = append(text, token...)
+			}
+		case xml.EndElement:
+			if depth == 2 && len(bytes.TrimSpace(text)) > 0 {
+				values = append(values, string(text))
+			}
+			depth--
+		}
+	}
+}
+
+func (f field) inAttributes(element xml.StartElement) (values []string) {
+	for _, attribute := range element.Attr {
+		if strings.EqualFold(attribute.Name.Local, f.name) {
+			values = append(values, attribute.Value)
+		}
+	}
+	return values
+}
+
+// mayBeSetBy reports whether a body in a format that is not parsed here could set f. It errs on the
+// side of true.
+func (f field) mayBeSetBy(format bodyFormat, body []byte) bool {
+	switch format {
+	case formatYAMLOrTOML:
+		return f.isMentionedIn(body)
+	case formatBSON:
+		return bytes.Contains(foldCase(body), foldCase([]byte(f.name)))
+	case formatMsgPack:
+		// An array fills a struct by position, without any names.
+		isMap := body[0]&0xf0 == 0x80 || body[0] == 0xde || body[0] == 0xdf
+		return !isMap || bytes.Contains(foldCase(body), foldCase([]byte(f.name)))
+	default:
+		return true // Protobuf has field numbers instead of names.
+	}
+}
+
+// hiddenName matches the ways in which JSON, YAML or TOML can spell a name without its letters:
+// escapes, an escaped line break, base64, and the zero bytes of UTF-16.
+var hiddenName = regexp.MustCompile(`\\[xuU\r\n]|binary|\x00`)
+
+// isMentionedIn reports whether text contains the name of f as a whole word, or could hide it.
+func (f field) isMentionedIn(text []byte) bool {
+	if hiddenName.Match(text) {
+		return true
+	}
+
+	text, name := foldCase(text), foldCase([]byte(f.name))
+	isWordByte := func(i int) bool {
+		return i >= 0 && i < len(text) && (text[i] == '_' || 'a' <= text[i] && text[i] <= 'z')
+	}
+	for from := 0; ; {
+		i := bytes.Index(text[from:], name)
+		if i < 0 {
+			return false
+		}
+		if start := from + i; !isWordByte(start-1) && !isWordByte(start+len(name)) {
+			return true
+		}
+		from += i + 1
+	}
+}
+
+// foldCase maps the letters that strings.EqualFold takes for equal to the same lower-case letter.
+func foldCase(text []byte) []byte { return bytes.ToLower(bytes.ToUpper(text)) }
