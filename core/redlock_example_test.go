@@ -11,31 +11,31 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// A RedLock holds while a majority of independent servers says so.
+// A RedLock lock is held while a majority of independent servers hold it.
 func ExampleRedLock() {
 	var nodes []redis.UniversalClient
-	for _, addr := range []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"} { // nobody listens there
+	for _, addr := range []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"} { // nothing listens there
 		rdb := redis.NewClient(&redis.Options{Addr: addr, DialerRetries: 1})
 		defer rdb.Close()
 		nodes = append(nodes, rdb)
 	}
 	locks, err := core.New(core.RedLock(nodes, core.WithNodeTimeout(50*time.Millisecond)))
 	if err != nil {
-		fmt.Println(err) // nodes that are no RedLock; that they do not answer is no error yet
+		fmt.Println(err) // an invalid configuration; servers that are down are no error here
 		return
 	}
 	defer locks.Close(context.Background())
 
 	lease, err := locks.Acquire(context.Background(), "order:42")
 	if errors.Is(err, core.ErrUnavailable) {
-		fmt.Println("no majority answers")
+		fmt.Println("no majority replied")
 		return
 	}
 	defer lease.Release(context.Background())
-	// Output: no majority answers
+	// Output: no majority replied
 }
 
-// A process knows from the error when nodes that have lost their memory will grant locks again.
+// The error says when the nodes that have lost their data will grant locks again.
 func ExampleQuarantineError() {
 	err := fmt.Errorf("acquire: %w", &core.QuarantineError{RetryAfter: 40 * time.Second})
 
@@ -52,17 +52,17 @@ func ExampleQuarantineError() {
 func ExampleWithMaxTTL() {
 	_, err := core.New(core.RedLock(nil, core.WithMaxTTL(25*time.Hour)))
 	fmt.Println(err)
-	// Output: latchkit: invalid option: WithMaxTTL(25h0m0s): must be 10ms to 24h0m0s
+	// Output: latchkit: invalid option: WithMaxTTL(25h0m0s): must be between 10ms and 24h
 }
 
 func ExampleWithNodeTimeout() {
 	_, err := core.New(core.RedLock(nil, core.WithNodeTimeout(time.Minute)))
 	fmt.Println(err)
-	// Output: latchkit: invalid option: WithNodeTimeout(1m0s): must be 1ms to 10s
+	// Output: latchkit: invalid option: WithNodeTimeout(1m0s): must be between 1ms and 10s
 }
 
 func ExampleWithStrictRestart() {
 	_, err := core.New(core.RedLock(nil, core.WithStrictRestart()))
 	fmt.Println(err)
-	// Output: latchkit: invalid option: RedLock of 0 nodes: allowed are 3 to 15
+	// Output: latchkit: invalid option: RedLock of 0 nodes: must have between 3 and 15
 }

@@ -9,70 +9,90 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// apart is by how much the clocks of the nodes may differ, and one may answer later than another, without costing a trip.
-const apart = 250 * time.Millisecond
+// maxSkew is how far the nodes' tokens may differ without costing a second round trip. They differ
+// by the nodes' clock offsets and by the times at which the nodes executed the request.
+const maxSkew = 250 * time.Millisecond
 
-// fence returns the fence of a hold that was granted with these votes.
+// chooseFence returns the fencing token of a hold that has won v.
 //
-// A node grants its clock in µs, or one more than the greatest fence that it knows. The greatest of a majority's is the hold's, for
-// one of them has granted the hold before, or was told its fence by the release. It has to be known to a majority in its turn
-// before one of those nodes can grant the next. Mostly that is so by itself: the release and each renewal tell it, and without
-// either a node's clock has gone on by the TTL. Where the clocks are too far apart for that, the nodes are told now.
+// Each node proposes its clock in microseconds, or one more than the largest token that it knows.
+// The hold gets the largest proposal. That exceeds the previous holder's token, provided that a
+// majority had passed that token before it granted the key again.
 //
-// The next reader waits neither for a release nor for the TTL. So a reader's fence is handed out only when the clocks have passed it, or
-// the nodes were told. Two who come at once do not get the same, since no two nodes grant a reader the same: see Redis.
+// For an exclusive lock this usually needs no extra step. The release and each renewal carry the
+// token, and without them the nodes' clocks have advanced by the TTL. If the clocks are too far
+// apart for that, the token is sent to the nodes now.
 //
-// A node that loses its memory loses the fences as well. Its quarantine makes up for that, unless another's clock is ahead by more.
-func (r *RedLock) fence(ctx context.Context, h driver.Hold, v *votes) (fence int64, ahead bool, err error) {
+// The next reader waits for neither a release nor the TTL. So a reader gets its token only once the
+// clocks have passed it or the nodes have received it. Concurrent readers get different tokens,
+// because no two nodes propose the same one to a reader (see [Redis]).
+//
+// A node that loses its data also loses its tokens. The quarantine makes up for that, unless
+// another node's clock is ahead by more than the quarantine lasts.
+func (r *RedLock) chooseFence(ctx context.Context, h driver.Hold, v *votes) (fence int64, ahead bool, err error) {
 	fence = slices.Max(v.fences)
-	least, lag := slices.Min(v.fences), min(apart, h.TTL/2).Microseconds()
+	lowest := slices.Min(v.fences)
+	tolerance := min(maxSkew, h.TTL/2).Microseconds()
+	exclusive := h.Kind == driver.Exclusive
+
+	// If a key was deleted, no node has received its holder's token. The engine takes the hold with
+	// the larger token for the newer one, so keep this process's tokens increasing.
 	r.mu.Lock()
-	if fence <= r.fenced && r.fenced < least+lag && h.Kind == driver.Exclusive {
-		fence = r.fenced + 1 // a hold that was deleted has told no node, and the engine takes that with the greater fence for the later
+	if exclusive && fence <= r.maxFence && r.maxFence < lowest+tolerance {
+		fence = r.maxFence + 1
 	}
-	r.fenced = max(r.fenced, fence)
+	r.maxFence = max(r.maxFence, fence)
 	r.mu.Unlock()
-	if slowest, _ := r.clocks(); fence > slowest+lag {
-		lag, ahead = 0, true // a node's clock may not catch up with it in time, as after a ForceRelease
+
+	// Some clock may not reach the token in time, for example after a ForceRelease.
+	if slowest, _ := r.clockRange(); fence > slowest+tolerance {
+		tolerance, ahead = 0, true
 	}
-	if least+lag >= fence && h.Kind == driver.Exclusive { // a release tells them, or their clocks pass it before the hold runs out
+
+	if exclusive && fence <= lowest+tolerance {
 		return fence, ahead, nil
 	}
 	if h.Kind == driver.Shared && v.awaitClocks(fence) {
 		return fence, ahead, nil
 	}
+
 	h.Fence = fence
 	err = r.extend(ctx, h)
-	if errors.Is(err, driver.ErrLost) { // a ForceRelease has just taken it
-		err = &driver.NotAcquiredError{Key: h.Key.Name, RetryAfter: r.timeout}
+	if errors.Is(err, driver.ErrLost) { // a ForceRelease came in between
+		err = &driver.NotAcquiredError{Key: h.Key.Name, RetryAfter: r.nodeTimeout}
 	}
 	return fence, ahead, err
 }
 
-// awaitClocks waits until the clocks of the nodes that have granted the hold have passed fence, unless another trip would be faster. Where
-// they agree it is hardly a wait, and it cannot fail: with a trip each, 300 readers at once overran the nodes' timeout on a busy machine.
-func (v *votes) awaitClocks(fence int64) (passed bool) {
-	trip, behind := time.Since(v.began), time.Duration(fence-v.slowest)*time.Microsecond
-	wait := behind + behind/100 - trip // they may be slower than ours by 1 %
-	if wait > trip {
+// awaitClocks waits until the clocks of the granting nodes have passed fence, and reports whether
+// it did. It does not wait if another round trip would be faster. With clocks in sync the wait is
+// negligible, and unlike a round trip it cannot time out under load.
+func (v *votes) awaitClocks(fence int64) bool {
+	roundTrip := time.Since(v.start)
+	behind := time.Duration(fence-v.slowestClock) * time.Microsecond
+	wait := behind + behind/100 - roundTrip // their clocks may run 1% slower than ours
+	if wait > roundTrip {
 		return false
 	}
+
 	time.Sleep(wait)
 	return true
 }
 
-// clocks returns what the node says that is most behind, and the one that is most ahead. They may have drifted since they were last
-// looked at. A node that was never reached has no say: it has not granted anything here either.
-func (r *RedLock) clocks() (slowest, fastest int64) {
-	offsets := make([]int64, 0, mostNodes)
-	for _, m := range r.nodes {
-		if m.known.Load() {
-			offsets = append(offsets, m.offset.Load())
+// clockRange estimates the slowest and the fastest of the nodes' clocks, in Unix microseconds, from
+// the last probe. It ignores nodes that were never reached, because they have granted nothing to
+// this process.
+func (r *RedLock) clockRange() (slowest, fastest int64) {
+	offsets := make([]time.Duration, 0, maxNodes)
+	for _, n := range r.nodes {
+		if n.identified.Load() {
+			offsets = append(offsets, time.Duration(n.clockOffset.Load()))
 		}
 	}
 	if len(offsets) == 0 {
 		offsets = append(offsets, 0)
 	}
+
 	now := time.Now()
-	return now.Add(time.Duration(slices.Min(offsets))).UnixMicro(), now.Add(time.Duration(slices.Max(offsets))).UnixMicro()
+	return now.Add(slices.Min(offsets)).UnixMicro(), now.Add(slices.Max(offsets)).UnixMicro()
 }

@@ -9,91 +9,130 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Inspect implements driver.Inspector. It tells what a majority says, or would if the silent nodes said so too.
+// Inspect implements [driver.Inspector]. It returns what a majority reports, or would report if
+// the nodes that did not reply agreed.
 func (r *RedLock) Inspect(ctx context.Context, key driver.Key) (driver.Info, error) {
 	info := driver.Info{Key: key.Name, Backend: r.Name()}
-	if r.invalid != nil {
-		return info, r.invalid
+	if r.configErr != nil {
+		return info, r.configErr
 	}
-	q := r.ask(driver.NewOwner(), r.timeout, func(m *member) (a answer) {
-		a.report = &report{}
-		if a.memory, a.err = m.Recall(ctx); a.err == nil {
-			a.info, a.err = m.Inspect(ctx, key)
+
+	b := r.broadcast(driver.NewOwner(), r.nodeTimeout, func(n *nodeState) (result reply) {
+		result.details = &details{}
+		if result.memory, result.err = n.Recall(ctx); result.err == nil {
+			result.info, result.err = n.Inspect(ctx, key)
 		}
-		return a
+		return result
 	})
+	replies := b.waitAll()
+
 	var waiters []int
-	answers := q.all()
-	for i, a := range answers {
-		info.Nodes = append(info.Nodes, driver.NodeInfo{Name: r.nodes[i].Name(), Err: a.err, Holds: a.info.Held,
-			Quarantined: a.memory.Quarantine, Offset: time.Duration(r.nodes[i].offset.Load())})
-		if a.err != nil {
-			continue
+	for i, reply := range replies {
+		info.Nodes = append(info.Nodes, driver.NodeInfo{
+			Name:        r.nodes[i].Name(),
+			Err:         reply.err,
+			Holds:       reply.info.Held,
+			Quarantined: reply.memory.Quarantine,
+			Offset:      time.Duration(r.nodes[i].clockOffset.Load()),
+		})
+		if reply.err == nil {
+			waiters = append(waiters, reply.info.Waiters)
 		}
-		waiters = append(waiters, a.info.Waiters)
 	}
-	needed := len(waiters) - (len(r.nodes) - r.quorum)
+
+	failed := len(r.nodes) - len(waiters)
+	needed := r.quorum - failed
 	if needed <= 0 {
-		return info, q.unavailable()
+		return info, b.noMajorityError()
 	}
+
 	slices.Sort(waiters)
 	info.Waiters = waiters[len(waiters)-needed]
-	type holder struct {
-		note      string // it begins with who he is
-		completed bool
-	}
-	holders, places := map[holder]int{}, map[driver.Waiter]int{}
-	for _, a := range answers {
-		for _, h := range a.info.Holders {
-			id := holder{h.Note, a.info.Completed}
-			if holders[id]++; holders[id] == needed {
-				h.Fence = 0 // each node has its own
-				h.Note = h.Note[len(signature(h.Note)):]
-				info.Holders = append(info.Holders, h)
-				info.Kind, info.Held, info.Completed, info.Answer, info.Foreign = a.info.Kind, a.info.Held, a.info.Completed, a.info.Answer, a.info.Foreign
-			}
-		}
-		for _, w := range a.info.Line {
-			if places[w]++; places[w] == needed {
-				info.Line = append(info.Line, w)
-			}
-		}
-	}
-	slices.SortFunc(info.Line, func(a, b driver.Waiter) int { return a.Since.Compare(b.Since) }) // each node has an order of its own
-	info.Line = info.Line[:min(len(info.Line), driver.MostInLine)]
+	info.Line = mergeWaiters(replies, needed)
+	mergeHolders(&info, replies, needed)
 	return info, nil
 }
 
-// ForceRelease implements driver.Inspector. The key is taken for a moment, from each node that has let go of it until all have. Else
-// a renewal could bring the hold back to the nodes that have been told, by the word of those that have not.
-//
-// Before it lets go a node is told a fence that nobody has had: who is forced out may still be at work, and the next holder's is to be
-// greater.
-func (r *RedLock) ForceRelease(ctx context.Context, key driver.Key) error {
-	if r.invalid != nil {
-		return r.invalid
+// mergeHolders adds to info the holders that at least needed nodes report.
+func mergeHolders(info *driver.Info, replies []reply, needed int) {
+	type holderID struct {
+		note      string // begins with the holder's signature
+		completed bool
 	}
-	h := signed(driver.Hold{Key: key, Owner: driver.NewOwner(), TTL: 4 * r.timeout, Since: time.Now(), Label: "redlock"})
-	_, fastest := r.clocks()
-	h.Fence = fastest + min(2*time.Second, r.maxTTL).Microseconds() // a quarantine has to outlast it, for a node may forget it
-	var done atomic.Int32
-	forced := r.ask(h.Owner, r.timeout, func(m *member) (a answer) {
-		if _, a.err = m.Release(ctx, h, driver.After{}); silent(a.err) {
-			return a
+
+	counts := map[holderID]int{}
+	for _, reply := range replies {
+		seen := reply.info
+		for _, h := range seen.Holders {
+			id := holderID{h.Note, seen.Completed}
+			counts[id]++
+			if counts[id] != needed {
+				continue
+			}
+
+			h.Fence = 0 // each node knows only its own proposal
+			h.Note = withoutSignature(h.Note)
+			info.Holders = append(info.Holders, h)
+			info.Kind, info.Held, info.Foreign = seen.Kind, seen.Held, seen.Foreign
+			info.Completed, info.Answer = seen.Completed, seen.Answer
 		}
-		if a.err = m.ForceRelease(ctx, key); a.err == nil {
-			done.Add(1)
-			_, _ = m.Acquire(ctx, h)
+	}
+}
+
+// mergeWaiters returns the first of the waiters that at least needed nodes report.
+func mergeWaiters(replies []reply, needed int) (waiters []driver.Waiter) {
+	counts := map[driver.Waiter]int{}
+	for _, reply := range replies {
+		for _, w := range reply.info.Line {
+			counts[w]++
+			if counts[w] == needed {
+				waiters = append(waiters, w)
+			}
 		}
-		return a
+	}
+
+	slices.SortFunc(waiters, func(a, b driver.Waiter) int { return a.Since.Compare(b.Since) }) // each node has its own order
+	return waiters[:min(len(waiters), driver.MostInLine)]
+}
+
+// ForceRelease implements [driver.Inspector].
+//
+// It holds the key itself at each node that it has cleared, until all are cleared. Otherwise a
+// renewal that the remaining nodes confirm would repair the hold at the cleared ones.
+//
+// Each node first receives an unused fencing token. The old holder may still be working, and the
+// next holder's token must be larger than its.
+func (r *RedLock) ForceRelease(ctx context.Context, key driver.Key) error {
+	if r.configErr != nil {
+		return r.configErr
+	}
+
+	placeholder := withSignature(driver.Hold{Key: key, Owner: driver.NewOwner(), TTL: 4 * r.nodeTimeout, Since: time.Now(), Label: "redlock"})
+	_, fastest := r.clockRange()
+	placeholder.Fence = fastest + min(2*time.Second, r.maxTTL).Microseconds() // a quarantine must outlast the lead
+
+	var cleared atomic.Int32
+	forced := r.broadcast(placeholder.Owner, r.nodeTimeout, func(n *nodeState) reply {
+		if _, err := n.Release(ctx, placeholder, driver.After{}); isUnavailable(err) { // delivers the token
+			return reply{err: err}
+		}
+		if err := n.ForceRelease(ctx, key); err != nil {
+			return reply{err: err}
+		}
+
+		cleared.Add(1)
+		_, _ = n.Acquire(ctx, placeholder)
+		return reply{}
 	})
-	forced.all()
-	r.ask(h.Owner, r.timeout, func(m *member) (a answer) {
-		_, a.err = m.Release(ctx, h, driver.After{})
-		return a
-	}).all()
-	if int(done.Load()) < r.quorum {
-		return forced.unavailable()
+	forced.waitAll()
+
+	r.broadcast(placeholder.Owner, r.nodeTimeout, func(n *nodeState) reply {
+		_, err := n.Release(ctx, placeholder, driver.After{})
+		return reply{err: err}
+	}).waitAll()
+
+	if int(cleared.Load()) < r.quorum {
+		return forced.noMajorityError()
 	}
 	return nil
 }

@@ -12,17 +12,17 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// distant is a node to which the way is bad.
-type distant struct {
+// flaky is a node behind a bad connection.
+type flaky struct {
 	*node
 	cut  atomic.Bool // nothing comes through
 	once bool        // after one more Acquire no other is sent
 	sent bool
-	late atomic.Bool                 // the next Acquire is given up, and arrives behind the next Release
+	late atomic.Bool                 // the next Acquire times out, and arrives after the next Release
 	held atomic.Pointer[driver.Hold] // that one
 }
 
-func (d *distant) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (d *flaky) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	if d.late.Swap(false) {
 		d.held.Store(&h)
 		time.Sleep(driver.TripLimit)
@@ -35,7 +35,7 @@ func (d *distant) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 	return d.node.Acquire(ctx, h)
 }
 
-func (d *distant) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (d *flaky) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	if d.cut.Load() {
 		time.Sleep(driver.TripLimit)
 		return false, driver.ErrUnavailable
@@ -47,11 +47,11 @@ func (d *distant) Release(ctx context.Context, h driver.Hold, after driver.After
 	return others, err
 }
 
-// atADistance runs test with a RedLock of three nodes, of which the first is distant.
-func atADistance(t *testing.T, test func(t *testing.T, r *RedLock, first *distant)) {
+// withFlakyNode runs test with three nodes, of which the first is flaky.
+func withFlakyNode(t *testing.T, test func(t *testing.T, r *RedLock, first *flaky)) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes, as := newNodes(3)
-		first := &distant{node: nodes[0]}
+		first := &flaky{node: nodes[0]}
 		as[0] = first
 		r := enrolled(t, as)
 		test(t, r, first)
@@ -63,10 +63,10 @@ func atADistance(t *testing.T, test func(t *testing.T, r *RedLock, first *distan
 	})
 }
 
-func TestAReleaseReachesANodeThatWasAway(t *testing.T) {
+func TestRetry_ReleaseReachesRecoveredNode(t *testing.T) {
 	for name, closes := range map[string]bool{"alone": false, "beside an engine that has closed": true} {
 		t.Run(name, func(t *testing.T) {
-			atADistance(t, func(t *testing.T, r *RedLock, first *distant) {
+			withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
 				if closes {
 					_ = r.Close()
 				}
@@ -83,9 +83,8 @@ func TestAReleaseReachesANodeThatWasAway(t *testing.T) {
 	}
 }
 
-// A node is told of a cooldown when it is back, and of what is left of it.
-func TestACooldownEndsAtAllNodes(t *testing.T) {
-	atADistance(t, func(t *testing.T, r *RedLock, first *distant) {
+func TestRetry_SendsRestOfCooldown(t *testing.T) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		first.cut.Store(true)
@@ -101,9 +100,9 @@ func TestACooldownEndsAtAllNodes(t *testing.T) {
 	})
 }
 
-// A node is told that work is completed when it is back, however late that is. Else it would take one loss of memory until that is done again.
-func TestCompletedIsRememberedWhereANodeWasAwayForLong(t *testing.T) {
-	atADistance(t, func(t *testing.T, r *RedLock, first *distant) {
+// Otherwise one more loss of data would let the work run again.
+func TestRetry_CompletionWaitsForLongOutage(t *testing.T) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		first.cut.Store(true)
@@ -119,9 +118,9 @@ func TestCompletedIsRememberedWhereANodeWasAwayForLong(t *testing.T) {
 	})
 }
 
-// A node that has lost a hold is given it back. That is given up, and lands there after the release.
-func TestWhatIsGivenBackTooLateIsTakenAgain(t *testing.T) {
-	atADistance(t, func(t *testing.T, r *RedLock, first *distant) {
+// The repair of a node times out, and reaches it after the release.
+func TestRetry_RemovesLateRepair(t *testing.T) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		_ = first.memory().ForceRelease(t.Context(), h.Key) // as by eviction
@@ -136,9 +135,10 @@ func TestWhatIsGivenBackTooLateIsTakenAgain(t *testing.T) {
 	})
 }
 
-// The engine repeats a release until it is answered. A node that is back after a while must not have to wait for the next of long pauses.
-func TestARepeatedReleaseComesSoonWhenTheNodeIsBack(t *testing.T) {
-	atADistance(t, func(t *testing.T, r *RedLock, first *distant) {
+// The engine repeats a release until it succeeds. A node that recovers must not have to wait for a
+// long backoff.
+func TestRetry_NewReleaseResetsBackoff(t *testing.T) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
 		h := hold("k")
 		h.TTL = time.Minute
 		mustAcquire(t, r, &h)
@@ -152,19 +152,19 @@ func TestARepeatedReleaseComesSoonWhenTheNodeIsBack(t *testing.T) {
 	})
 }
 
-// An earlier vote has taken the node, and the last did not reach it.
-func TestWhatAnEarlierVoteHasTakenIsGivenBack(t *testing.T) {
-	atADistance(t, func(t *testing.T, r *RedLock, first *distant) {
+// An earlier vote took the node, and the last one did not reach it.
+func TestRollBack_IncludesEarlierVotes(t *testing.T) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
 		for i, m := range r.nodes[1:] { // the two others have gone to one each
 			rival := hold("k")
 			rival.Owner, rival.TTL = strconv.Itoa(i)+rival.Owner[1:], time.Second
-			if a := r.take(t.Context(), m, signed(rival)); a.err != nil {
+			if a := r.acquireAt(t.Context(), m, withSignature(rival)); a.err != nil {
 				t.Fatal(a.err)
 			}
 		}
 		first.once = true
 		h := hold("k")
-		h.Owner = "f" + h.Owner[1:] // goes on, for the others come before it
+		h.Owner = "f" + h.Owner[1:] // wins the tie-break, so it votes again
 		if _, err := r.Acquire(t.Context(), h); !errors.Is(err, driver.ErrNotAcquired) {
 			t.Fatal(err)
 		}

@@ -16,8 +16,10 @@ import (
 	"github.com/latchkit/latchkit/core/internal/redisstore"
 )
 
-// Redis returns nodes that are Redis servers, or Sentinel sets, of their own. They are ranked by name, so that all processes agree on
-// which fences each may give to readers.
+// Redis returns a Node for each client, which must lead to its own server or Sentinel set.
+//
+// A node proposes to readers only fencing tokens that equal its rank modulo the number of nodes.
+// The ranks follow the addresses, so all processes agree on them in any order of the clients.
 func Redis(clients []redis.UniversalClient) (nodes []Node) {
 	names := make([]string, len(clients))
 	for i, rdb := range clients {
@@ -26,80 +28,94 @@ func Redis(clients []redis.UniversalClient) (nodes []Node) {
 			names[i] = c.Options().Addr
 		}
 	}
+
 	ranked := slices.Sorted(slices.Values(names))
 	for i, name := range names {
 		rank := slices.Index(ranked, name)
-		ranked[rank] = "" // clients with a Dialer of their own may have one name
-		nodes = append(nodes, &server{Store: redisstore.NewNode(clients[i], rank, len(names)), name: name})
+		ranked[rank] = "" // clients with their own Dialer may share a name
+		nodes = append(nodes, &redisNode{Store: redisstore.NewNode(clients[i], rank, len(names)), name: name})
 	}
 	return nodes
 }
 
-// server is a Node on Redis. Behind the holds of each trip it is asked for the marker of its memory, and for the name of the history
-// that its writes are in. There is one quarantine in a life: who has seen that it is over need not ask for it again.
-type server struct {
+// redisNode is a Node on a Redis server.
+//
+// Each pipeline that acquires holds ends by reading the node's marker and its replication ID. An
+// epoch has only one quarantine, so a marker that was once found healthy stays healthy as long as
+// both are unchanged.
+type redisNode struct {
 	*redisstore.Store
-	name   string
-	marker atomic.Value // a string: that of a node that remembers and is in no quarantine, as far as is known here
+	name          string
+	healthyMarker atomic.Value // string: the last marker that was enrolled and out of quarantine
 }
 
 const (
-	markerKey     = "latchkit~node:memory"
-	quarantineKey = "latchkit~node:quarantined"
+	markerKey     = driver.ReservedPrefix + "node:memory"
+	quarantineKey = driver.ReservedPrefix + "node:quarantined"
 )
 
-//go:embed memory.lua
-var script string
+//go:embed marker.lua
+var markerScript string
 
-func (s *server) Name() string { return s.name }
+// Name implements [driver.Backend].
+func (n *redisNode) Name() string { return n.name }
 
-func (s *server) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	grant, checks, err := s.AcquireAnd(ctx, h, checkMemory)
+// Acquire implements [Node].
+func (n *redisNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, checks, err := n.AcquireAnd(ctx, h, markerCommands)
 	if err != nil {
 		return grant, err
 	}
-	replication, marker := checks[0].(*redis.StringCmd), checks[1].(*redis.StringCmd)
-	history, _, _ := strings.Cut(marker.Val(), " ")
-	if marker.Val() == s.marker.Load() && strings.Contains(replication.Val(), "master_replid:"+history+"\r") {
-		return grant, err
+
+	replication, marker := checks[0].(*redis.StringCmd).Val(), checks[1].(*redis.StringCmd).Val()
+	replicationID, _, _ := strings.Cut(marker, " ")
+	if marker == n.healthyMarker.Load() && strings.Contains(replication, "master_replid:"+replicationID+"\r") {
+		return grant, nil
 	}
-	m, err := s.Recall(ctx)
-	if err == nil || silent(err) { // also when it remembers by now, for the hold may be older than that
-		err = ErrForgot
-	}
-	if m.Enrolled && m.Quarantine > 0 {
-		err = &driver.QuarantineError{RetryAfter: m.Quarantine}
+
+	memory, err := n.Recall(ctx)
+	switch {
+	case memory.Enrolled && memory.Quarantine > 0:
+		return grant, &driver.QuarantineError{RetryAfter: memory.Quarantine}
+	case err == nil, isUnavailable(err):
+		// This also applies if the node is healthy by now, because the grant may predate that.
+		return grant, ErrForgot
 	}
 	return grant, err
 }
 
-func checkMemory() []redis.Cmder {
+func markerCommands() []redis.Cmder {
 	ctx := context.Background()
 	return []redis.Cmder{redis.NewStringCmd(ctx, "INFO", "replication"), redis.NewStringCmd(ctx, "GET", markerKey)}
 }
 
-// Recall implements Node.
-func (s *server) Recall(ctx context.Context) (Memory, error) { return s.remember(ctx, "", 0) }
+// Recall implements [Node].
+func (n *redisNode) Recall(ctx context.Context) (Memory, error) { return n.runMarkerScript(ctx, "", 0) }
 
-// Enrol implements Node.
-func (s *server) Enrol(ctx context.Context, seen Memory, quarantine time.Duration) error {
-	_, err := s.remember(ctx, seen.Life, quarantine)
+// Enrol implements [Node].
+func (n *redisNode) Enrol(ctx context.Context, seen Memory, quarantine time.Duration) error {
+	_, err := n.runMarkerScript(ctx, seen.Life, quarantine)
 	return err
 }
 
-func (s *server) remember(ctx context.Context, life string, quarantine time.Duration) (m Memory, err error) {
-	eval := redis.NewStringCmd(ctx, "EVAL", script, 2, markerKey, quarantineKey, rand.Text(), life, quarantine.Milliseconds())
-	if err = s.Do(ctx, eval); err != nil {
+// runMarkerScript returns the node's state. It first enrols the node if it is in the given epoch.
+func (n *redisNode) runMarkerScript(ctx context.Context, epoch string, quarantine time.Duration) (m Memory, err error) {
+	eval := redis.NewStringCmd(ctx, "EVAL", markerScript, 2, markerKey, quarantineKey, rand.Text(), epoch, quarantine.Milliseconds())
+	if err = n.Do(ctx, eval); err != nil {
 		return m, err
 	}
+
 	var state string
-	var left, seconds, micros int64
-	if _, err = fmt.Sscan(eval.Val(), &m.Server, &m.Life, &state, &left, &seconds, &micros); err != nil {
-		return m, fmt.Errorf("%w: %q is no marker of a node: %w", driver.ErrConflict, markerKey, err)
+	var quarantineMillis, seconds, micros int64
+	if _, err = fmt.Sscan(eval.Val(), &m.Server, &m.Life, &state, &quarantineMillis, &seconds, &micros); err != nil {
+		return m, fmt.Errorf("%w: %q does not hold a RedLock marker: %w", driver.ErrConflict, markerKey, err)
 	}
-	m.Enrolled, m.Quarantine, m.Clock = state == "enrolled", time.Duration(max(0, left))*time.Millisecond, time.Unix(seconds, micros*1000)
+	m.Enrolled = state == "enrolled"
+	m.Quarantine = time.Duration(max(0, quarantineMillis)) * time.Millisecond
+	m.Clock = time.Unix(seconds, micros*1000)
+
 	if m.Enrolled && m.Quarantine == 0 {
-		s.marker.Store(m.Server + " " + m.Life + " " + state)
+		n.healthyMarker.Store(m.Server + " " + m.Life + " " + state)
 	}
 	return m, nil
 }

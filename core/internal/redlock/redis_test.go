@@ -21,7 +21,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// patient is for nodes that share a busy machine.
+// patient returns a RedLock with a long node timeout, for servers that share a busy machine.
 func patient(t *testing.T, servers []*redistest.Server, opts ...Option) *RedLock {
 	t.Helper()
 	return enrolled(t, Redis(clients(servers)), append([]Option{WithNodeTimeout(time.Second)}, opts...)...)
@@ -52,22 +52,21 @@ func heldBy(t *testing.T, servers []*redistest.Server, h driver.Hold) error {
 	return nil
 }
 
-// Nodes that could not serve from the start say why.
-func TestWhyNoNodeServes(t *testing.T) {
+func TestRedis_DeadNodesReportCause(t *testing.T) {
 	dead := redistest.StartN(t, 3)
 	for _, s := range dead {
 		s.Kill()
 	}
 	_, err := patient(t, dead).Acquire(t.Context(), hold("k"))
 	var refused *net.OpError
-	if !errors.Is(err, driver.ErrUnavailable) || !errors.As(err, &refused) || strings.Contains(err.Error(), "memory") {
+	if !errors.Is(err, driver.ErrUnavailable) || !errors.As(err, &refused) || strings.Contains(err.Error(), "lost its data") {
 		t.Error(err)
 	}
 }
 
-// Each way in which a server loses locks, one server after the other, under a hold.
-func TestServersForget(t *testing.T) {
-	for name, forget := range map[string]func(t *testing.T, s *redistest.Server){
+// The servers lose their data one after another, in each possible way, while a lock is held.
+func TestRedis_RollingDataLoss(t *testing.T) {
+	for name, loseData := range map[string]func(t *testing.T, s *redistest.Server){
 		"restart": func(_ *testing.T, s *redistest.Server) { s.Kill(); s.Restart() },
 		"flush":   func(t *testing.T, s *redistest.Server) { s.Client().FlushAll(t.Context()) },
 		"snapshot": func(t *testing.T, s *redistest.Server) { // it brings the marker back
@@ -93,16 +92,16 @@ func TestServersForget(t *testing.T) {
 					_, err := r.Extend(t.Context(), h)
 					return errors.Join(err, heldBy(t, servers, h))
 				})
-				forget(t, s)
+				loseData(t, s)
 				if err := attempt(rival); err == nil {
 					t.Fatal("a rival has it")
 				}
 				if _, err := r.Extend(t.Context(), h); err != nil {
 					t.Fatal(err)
 				}
-				eventually(t, func() error { // else the last to forget would make it look like a first start
+				eventually(t, func() error { // otherwise the last loss would look like a first start
 					other := hold("other")
-					_, _ = rival.Acquire(t.Context(), other) // with which it is seen
+					_, _ = rival.Acquire(t.Context(), other) // this detects the loss
 					_, _ = rival.Release(t.Context(), other, driver.After{})
 					for _, m := range r.nodes {
 						if seen, err := m.Recall(t.Context()); err != nil || !seen.Enrolled {
@@ -126,8 +125,8 @@ func TestServersForget(t *testing.T) {
 	}
 }
 
-// A replica that takes over has its master's marker, and perhaps not its latest locks.
-func TestPromotedReplicaForgets(t *testing.T) {
+// A promoted replica has its master's marker, but perhaps not its latest locks.
+func TestRedis_PromotedReplicaCountsAsDataLoss(t *testing.T) {
 	set, others := redistest.StartSentinel(t, 1, 3), redistest.StartN(t, 2)
 	nodes := Redis(append(clients(others), set.Client()))
 	enrolled(t, nodes, WithNodeTimeout(time.Second))
@@ -147,7 +146,7 @@ func TestPromotedReplicaForgets(t *testing.T) {
 	})
 }
 
-// pair are two servers of which one is a node's master, and two more nodes.
+// pair is a node that consists of two servers, one of which is the master, plus two more nodes.
 type pair struct {
 	*testing.T
 	one, two *redistest.Server
@@ -177,7 +176,7 @@ func (p *pair) follow(s, whom *redistest.Server) {
 	})
 }
 
-// cutOff has a replica hear nothing more.
+// cutOff stops the replication to s.
 func (p *pair) cutOff(s *redistest.Server) { s.Client().Do(p.Context(), "REPLICAOF", "127.0.0.1", "1") }
 
 func (p *pair) promote(s *redistest.Server) { // as Sentinel does
@@ -207,7 +206,7 @@ func (p *pair) grants(rs ...*RedLock) {
 	h := p.hold("other")
 	eventually(p.T, func() error {
 		for _, r := range rs {
-			if a := r.take(p.Context(), r.nodes[0], h); a.err != nil {
+			if a := r.acquireAt(p.Context(), r.nodes[0], h); a.err != nil {
 				return a.err
 			}
 		}
@@ -216,9 +215,9 @@ func (p *pair) grants(rs ...*RedLock) {
 	})
 }
 
-// A pair forgets a hold that stands on it and on one node more.
-func TestAPairForgets(t *testing.T) {
-	for name, forget := range map[string]func(p *pair, first, second *RedLock, hold func()){
+// The pair loses a lock that is held at it and at one other node.
+func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
+	for name, loseData := range map[string]func(p *pair, first, second *RedLock, hold func()){
 		// It has the new master's marker by following it.
 		"its former master, promoted again": func(p *pair, first, second *RedLock, hold func()) {
 			p.follow(p.two, p.one)
@@ -238,7 +237,7 @@ func TestAPairForgets(t *testing.T) {
 			hold()
 			p.promote(p.one)
 		},
-		// Its replica replaces what it knows of its demotion.
+		// Its new replica clears master_replid2, the trace of its promotion.
 		"its former master, with a replica": func(p *pair, first, second *RedLock, hold func()) {
 			p.one.Client().ConfigSet(p.Context(), "repl-backlog-ttl", "1")
 			p.follow(p.two, p.one)
@@ -268,7 +267,7 @@ func TestAPairForgets(t *testing.T) {
 			hold()
 			p.two.Client().ConfigSet(p.Context(), "min-replicas-to-write", "1")
 			p.promote(p.two)
-			<-second.look(0).over
+			<-second.startProbe(0).done
 			p.follow(p.one, p.two)
 		},
 	} {
@@ -276,22 +275,22 @@ func TestAPairForgets(t *testing.T) {
 			t.Parallel()
 			p := newPair(t, 2*time.Second)
 			first, second := p.redlock(), p.redlock()
-			forget(p, first, second, func() {
+			loseData(p, first, second, func() {
 				h := p.hold("k")
-				first.nodes[2].known.Store(false) // it stands on two nodes
+				first.nodes[2].identified.Store(false) // it is held at two nodes only
 				mustAcquire(t, first, &h)
 			})
 			if _, err := second.Acquire(t.Context(), p.hold("k")); err == nil {
-				t.Error("two holders: a server that had forgotten the first was counted")
+				t.Error("two holders: a server that had lost the first lock was counted")
 			}
 		})
 	}
 }
 
-func TestScriptFlushIsNoLossOfMemory(t *testing.T) {
+func TestRedis_ScriptFlushIsNoDataLoss(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	r := patient(t, servers)
-	time.Sleep(time.Second) // nodes are not looked at twice in a second
+	time.Sleep(time.Second) // so that the next call is not within minProbeInterval
 	for _, s := range servers {
 		s.Client().ScriptFlush(t.Context())
 	}
@@ -301,7 +300,7 @@ func TestScriptFlushIsNoLossOfMemory(t *testing.T) {
 	}
 }
 
-func TestServersThatMakeNoRedLock(t *testing.T) {
+func TestRedis_InvalidNodes(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	twice := clients([]*redistest.Server{servers[0], servers[1], servers[0]})
 	for name, nodes := range map[string][]redis.UniversalClient{
@@ -315,11 +314,11 @@ func TestServersThatMakeNoRedLock(t *testing.T) {
 		}
 	}
 
-	// It does not matter that one is away, nor does it get a second vote when it comes.
+	// A duplicate that is down passes the check, but gets no second vote when it starts.
 	servers[0].Kill()
 	r := New(Redis(twice))
 	if err := r.Check(); err != nil {
-		t.Errorf("with a server away: %v", err)
+		t.Errorf("with a server down: %v", err)
 	}
 	servers[0].Restart()
 	servers[1].Kill()
@@ -331,8 +330,7 @@ func TestServersThatMakeNoRedLock(t *testing.T) {
 	_ = r.Close()
 }
 
-// The rights are those of docs/redis.md.
-func TestAServerThatMayNotTellOfItsMemoryIsDenied(t *testing.T) {
+func TestRedis_DocumentedACL(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/redis.md")
 	if err != nil {
 		t.Fatal(err)
@@ -364,7 +362,7 @@ func TestAServerThatMayNotTellOfItsMemoryIsDenied(t *testing.T) {
 	eventually(t, acquire)
 }
 
-func TestWhatIsNoLockStays(t *testing.T) {
+func TestRedis_LeavesKeyThatIsNoLock(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	r := patient(t, servers)
 	for _, s := range servers[:2] {
@@ -391,8 +389,8 @@ func TestWhatIsNoLockStays(t *testing.T) {
 	}
 }
 
-// A node in quarantine is asked for how long yet. What it forgets just then, it does not hold.
-func TestServerForgetsWhileItIsAskedForItsQuarantine(t *testing.T) {
+// A node that loses its data between the grant and the check does not count as holding the lock.
+func TestRedis_DataLossDuringQuarantineCheck(t *testing.T) {
 	server := redistest.Start(t)
 	forgets := &forgetful{server: server.Client()}
 	rdb := server.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
@@ -411,11 +409,11 @@ func TestServerForgetsWhileItIsAskedForItsQuarantine(t *testing.T) {
 	}
 	forgets.now = true
 	if _, err := node.Acquire(t.Context(), hold("other")); err == nil {
-		t.Error("it has granted what it does not know of")
+		t.Error("it granted a lock that it has lost")
 	}
 }
 
-// forgetful has a server lose its memory before it runs a script as a whole.
+// forgetful is a hook that flushes the server before each EVAL.
 type forgetful struct {
 	server *redis.Client
 	now    bool
@@ -434,8 +432,8 @@ func (f *forgetful) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-// All nodes count on from the same fence, as after a clock was ahead.
-func TestReadersHaveAFenceEach(t *testing.T) {
+// All nodes count up from the same token, as they do after a clock was ahead.
+func TestRedis_ReadersGetDistinctFences(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	ahead := time.Now().Add(time.Hour).UnixMicro()
 	var rotated []*RedLock
@@ -451,7 +449,7 @@ func TestReadersHaveAFenceEach(t *testing.T) {
 	t.Run("nodes of one name", func(t *testing.T) { readAtOnce(t, ahead, enrolled(t, Redis(nameless), WithNodeTimeout(time.Second))) })
 }
 
-// readAtOnce has readers come, each of whom is to get a fence of his own above ahead.
+// readAtOnce starts concurrent readers, each of which must get its own token above ahead.
 func readAtOnce(t *testing.T, ahead int64, processes ...*RedLock) {
 	var fences sync.Map
 	var readers sync.WaitGroup

@@ -1,10 +1,3 @@
-// Package redlock makes one store out of several that know nothing of each other: a lock is held while a majority of them say so.
-//
-// Two majorities share a node, and that one has given the key to one of them only. Three things could undo this, and each has a
-// file: a node forgets what it has granted (memory.go), what was asked of a node is done there later than its undoing (member.go),
-// and nodes disagree about which fence is the next (fence.go). Package tests/model explores what can come of the rules.
-//
-// Source: https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/
 package redlock
 
 import (
@@ -17,128 +10,144 @@ import (
 )
 
 const (
-	// DefaultNodeTimeout is for how long a node is waited for, unless WithNodeTimeout says otherwise.
+	// DefaultNodeTimeout is the default of [WithNodeTimeout].
 	DefaultNodeTimeout = 250 * time.Millisecond
-	// DefaultMaxTTL is the longest TTL, unless WithMaxTTL says otherwise.
+	// DefaultMaxTTL is the default of [WithMaxTTL].
 	DefaultMaxTTL = time.Minute
 
-	fewestNodes, mostNodes = 3, 15
+	minNodes, maxNodes = 3, 15
 )
 
-// Option sets how a RedLock behaves.
+// Option configures a RedLock.
 type Option func(*RedLock)
 
-// WithNodeTimeout is core.WithNodeTimeout.
+// WithNodeTimeout implements core.WithNodeTimeout.
 func WithNodeTimeout(d time.Duration) Option {
-	return func(r *RedLock) { r.set(&r.timeout, "WithNodeTimeout", d, time.Millisecond, 10*time.Second) }
+	return func(r *RedLock) {
+		r.requireRange("WithNodeTimeout", d, time.Millisecond, 10*time.Second, "between 1ms and 10s")
+		r.nodeTimeout = d
+	}
 }
 
-// WithMaxTTL is core.WithMaxTTL.
+// WithMaxTTL implements core.WithMaxTTL.
 func WithMaxTTL(d time.Duration) Option {
-	return func(r *RedLock) { r.set(&r.maxTTL, "WithMaxTTL", d, 10*time.Millisecond, 24*time.Hour) }
-}
-
-// WithStrictRestart is core.WithStrictRestart.
-func WithStrictRestart() Option { return func(r *RedLock) { r.strict = true } }
-
-func (r *RedLock) set(to *time.Duration, option string, d, least, most time.Duration) {
-	if d < least || d > most {
-		r.invalid = driver.Invalid(option, d, fmt.Sprintf("%v to %v", least, most))
+	return func(r *RedLock) {
+		r.requireRange("WithMaxTTL", d, 10*time.Millisecond, 24*time.Hour, "between 10ms and 24h")
+		r.maxTTL = d
 	}
-	*to = d
 }
 
-// RedLock is a driver.Backend, Inspector, Checker and Reporter.
+// WithStrictRestart implements core.WithStrictRestart.
+func WithStrictRestart() Option { return func(r *RedLock) { r.strictRestart = true } }
+
+func (r *RedLock) requireRange(option string, d, lowest, highest time.Duration, rule string) {
+	if d < lowest || d > highest {
+		r.configErr = driver.Invalid(option, d, rule)
+	}
+}
+
+// RedLock is a [driver.Backend], [driver.Inspector], [driver.Checker] and [driver.Reporter].
 type RedLock struct {
-	nodes   []*member
-	quorum  int
-	timeout time.Duration
-	maxTTL  time.Duration
-	strict  bool
-	invalid error
-	gap     atomic.Int64 // when a node has last left something unanswered, in ns since 1970
+	nodes         []*nodeState
+	quorum        int
+	nodeTimeout   time.Duration
+	maxTTL        time.Duration
+	strictRestart bool
+	configErr     error
 
-	mu      sync.Mutex
-	fenced  int64 // the greatest fence that was handed out
-	looked  *look // the latest
-	tells   []func(event any)
-	watches map[driver.Key][]*watch
+	lastLostReply atomic.Int64 // when a node last failed to reply to an Acquire, in Unix nanoseconds
+
+	mu          sync.Mutex
+	maxFence    int64 // the largest fencing token that this process has handed out
+	lastProbe   *probe
+	subscribers []func(event any)
+	watches     map[driver.Key][]*watch
 }
 
-// New returns a RedLock over 3 to 15 nodes. It asks them nothing yet; what is wrong with them, Check says.
+// New returns a RedLock over 3 to 15 nodes. It makes no network call. [RedLock.Check] reports an
+// invalid node or option.
 func New(nodes []Node, opts ...Option) *RedLock {
-	r := &RedLock{quorum: len(nodes)/2 + 1, timeout: DefaultNodeTimeout, maxTTL: DefaultMaxTTL, watches: map[driver.Key][]*watch{}}
-	if len(nodes) < fewestNodes || len(nodes) > mostNodes {
-		r.invalid = fmt.Errorf("%w: RedLock of %d nodes: allowed are %d to %d", driver.ErrInvalidOption, len(nodes), fewestNodes, mostNodes)
+	r := &RedLock{
+		quorum:      len(nodes)/2 + 1,
+		nodeTimeout: DefaultNodeTimeout,
+		maxTTL:      DefaultMaxTTL,
+		watches:     map[driver.Key][]*watch{},
 	}
+	if len(nodes) < minNodes || len(nodes) > maxNodes {
+		r.configErr = fmt.Errorf("%w: RedLock of %d nodes: must have between %d and %d", driver.ErrInvalidOption, len(nodes), minNodes, maxNodes)
+	}
+
 	for i, n := range nodes {
-		r.nodes = append(r.nodes, &member{Node: n, queues: map[string][]func(){}, repeats: map[string]*time.Timer{}})
+		r.nodes = append(r.nodes, newNodeState(n))
 		if n == nil {
-			r.invalid = fmt.Errorf("%w: RedLock: node %d is nil", driver.ErrInvalidOption, i)
+			r.configErr = fmt.Errorf("%w: RedLock: node %d is nil", driver.ErrInvalidOption, i)
 		} else if c, ok := n.(driver.Checker); ok && c.Check() != nil {
-			r.invalid = fmt.Errorf("RedLock: node %d: %w", i, c.Check())
+			r.configErr = fmt.Errorf("RedLock: node %d: %w", i, c.Check())
 		}
 	}
-	for _, o := range opts {
-		if o != nil {
-			o(r)
+
+	for _, opt := range opts {
+		if opt != nil {
+			opt(r)
 		}
 	}
 	return r
 }
 
-// Name implements driver.Backend.
+// Name implements [driver.Backend].
 func (*RedLock) Name() string { return "redlock" }
 
-// Check implements driver.Checker: it refuses a server that is given twice, and enrols the nodes that answer.
+// Check implements [driver.Checker]. It enrols the nodes that reply, and rejects a server that is
+// given twice.
 func (r *RedLock) Check() error {
-	if r.invalid != nil {
-		return r.invalid
+	if r.configErr != nil {
+		return r.configErr
 	}
-	l := r.look(0)
-	<-l.over
-	return l.err
+	p := r.startProbe(0)
+	<-p.done
+	return p.err
 }
 
-// refuses returns why h cannot be held here, whatever the nodes say.
-func (r *RedLock) refuses(h driver.Hold) error {
+// checkSupported returns an error if a RedLock cannot hold h, whatever the state of its nodes.
+func (r *RedLock) checkSupported(h driver.Hold) error {
 	var why string
 	switch {
-	case r.invalid != nil:
-		return r.invalid
+	case r.configErr != nil:
+		return r.configErr
 	case h.Fair:
-		why = "WithFair: its nodes have no common order of arrival"
+		why = "WithFair is not supported, because the nodes have no common order of arrival"
 	case h.Kind == driver.Limited:
-		why = "WithLimit: two majorities of its nodes share one, but three need not, so they cannot count"
+		why = "WithLimit is not supported, because three majorities need not share a node that could count them"
 	case h.Join != "":
-		why = "a hold of another process cannot be joined: its nodes may disagree about whether that stands"
+		why = "joining another process's lease is not supported, because the nodes may disagree on whether it is held"
 	case h.Replicas > 0:
-		why = "WithReplicas: its nodes stand for each other"
+		why = "WithReplicas is not supported, because the nodes take the place of replicas"
 	case h.TTL > r.maxTTL:
-		why = fmt.Sprintf("a TTL of %v: allowed is up to %v, see WithMaxTTL", h.TTL, r.maxTTL)
+		why = fmt.Sprintf("a TTL of %v exceeds the maximum of %v; see WithMaxTTL", h.TTL, r.maxTTL)
 	default:
 		return nil
 	}
 	return fmt.Errorf("%w: RedLock: %s", driver.ErrInvalidOption, why)
 }
 
-// Close implements driver.Backend. Nodes that are silent are told of releases for a minute yet, and of completed work as long as it is
-// kept.
+// Close implements [driver.Backend]. Releases that a node has missed are still retried afterwards:
+// for up to a minute, and completions for as long as they are to be kept.
 func (r *RedLock) Close() error {
-	if r.invalid != nil {
+	if r.configErr != nil {
 		return nil
 	}
-	var all sync.WaitGroup
-	for _, m := range r.nodes {
-		all.Go(func() { _ = m.Close() }) // one that hangs takes half a second
+
+	var wg sync.WaitGroup
+	for _, n := range r.nodes {
+		wg.Go(func() { _ = n.Close() }) // in parallel, because a hung node takes half a second
 	}
-	all.Wait()
+	wg.Wait()
 	return nil
 }
 
-// Report implements driver.Reporter.
-func (r *RedLock) Report(tell func(event any)) {
+// Report implements [driver.Reporter].
+func (r *RedLock) Report(notify func(event any)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.tells = append(r.tells, tell)
+	r.subscribers = append(r.subscribers, notify)
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// witness is told who holds a key until when, and says whether that can be.
+// witness records who holds the key until when, and fails the test on an overlap or a token out of
+// order.
 type witness struct {
 	*testing.T
 	mu    sync.Mutex
@@ -44,7 +45,8 @@ func (w *witness) ends(who string) {
 	}
 }
 
-// client is a process that takes the key again and again, holds it for a while, renews it, and at times dies with it.
+// client is a process that repeatedly acquires the key, renews it for a while, and sometimes dies
+// with it.
 func client(w *witness, r *RedLock, random *rand.Rand, end time.Time) {
 	for time.Now().Before(end) {
 		h := hold("k")
@@ -79,7 +81,7 @@ func client(w *witness, r *RedLock, random *rand.Rand, end time.Time) {
 	}
 }
 
-// Whatever happens to the nodes, as long as they do not all lose their memory, nobody else gets a lock that is held, and fences grow.
+// As long as not all nodes lose their data, a held lock is granted to nobody else, and tokens grow.
 func TestStorm(t *testing.T) {
 	for seed := range *storms {
 		t.Run(fmt.Sprint(seed+*firstStorm), func(t *testing.T) {
@@ -96,7 +98,7 @@ func storm(t *testing.T, seed uint64) {
 	}
 	loses := random.IntN(4) > 0
 	if !loses {
-		nodes[0].clock = time.Hour // beyond every quarantine: who forgets fences then may grant smaller ones
+		nodes[0].clock = time.Hour // beyond every quarantine: a node that loses its tokens may then grant smaller ones
 	}
 	w := &witness{T: t}
 	end := time.Now().Add(10 * time.Minute)
@@ -116,33 +118,33 @@ func storm(t *testing.T, seed uint64) {
 		n := nodes[random.IntN(len(nodes))]
 		switch random.IntN(3) {
 		case 0:
-			if loses && spares(nodes, n) {
-				n.forget()
+			if loses && anotherKeepsData(nodes, n) {
+				n.loseData()
 			}
 		default:
 			n.stop()
 			time.Sleep(time.Duration(random.IntN(4000)) * time.Millisecond)
-			if loses && random.IntN(4) == 0 && spares(nodes, n) {
-				n.forget()
+			if loses && random.IntN(4) == 0 && anotherKeepsData(nodes, n) {
+				n.loseData()
 			}
-			n.goOn()
+			n.resume()
 		}
 	}
 	clients.Wait()
-	time.Sleep(10 * time.Second) // for what goes on in the background
+	time.Sleep(10 * time.Second) // let the background work finish
 	t.Logf("%d nodes: held %d times", len(nodes), w.held)
 	if w.held < 50 {
 		t.Errorf("the key was held only %d times", w.held)
 	}
 }
 
-// spares tells whether another node would still remember.
-func spares(nodes []*node, but *node) bool {
+// anotherKeepsData reports whether a node other than but is enrolled and out of quarantine.
+func anotherKeepsData(nodes []*node, but *node) bool {
 	for _, n := range nodes {
 		n.mu.Lock()
-		remembers := n.enrolled && n != but && time.Now().After(n.quarantine)
+		healthy := n.enrolled && n != but && time.Now().After(n.quarantine)
 		n.mu.Unlock()
-		if remembers {
+		if healthy {
 			return true
 		}
 	}

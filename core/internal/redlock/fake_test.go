@@ -5,31 +5,30 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
-	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/internal/memory"
 )
 
-// node is a Node in this process that can be stopped, lose its memory and have a clock of its own.
+// node is an in-memory Node that can be paused, can lose its data, and has its own clock.
 type node struct {
-	name  string
-	clock time.Duration // ahead of this process's
-	away  time.Duration // how long it may take to reach it
+	name    string
+	clock   time.Duration // ahead of this process's
+	latency time.Duration // how long it may take to reach it
 
 	mu         sync.Mutex
 	store      *memory.Store
 	server     string
-	lives      int
+	epoch      int
 	enrolled   bool
 	quarantine time.Time
-	stopped    chan struct{} // closed when it goes on; nil: it runs
+	stopped    chan struct{} // closed when it resumes; nil while it runs
 }
 
 func newNode(i int) *node {
 	n := &node{name: fmt.Sprint("node", i), server: fmt.Sprint("server", i)}
-	n.forget()
+	n.loseData()
 	return n
 }
 
@@ -42,12 +41,12 @@ func newNodes(n int) (nodes []*node, as []Node) {
 	return nodes, as
 }
 
-func (n *node) forget() {
+func (n *node) loseData() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.store = memory.New()
 	n.store.Now = func() time.Time { return time.Now().Add(n.clock) }
-	n.lives++
+	n.epoch++
 	n.enrolled = false
 }
 
@@ -57,16 +56,16 @@ func (n *node) stop() {
 	n.stopped = make(chan struct{})
 }
 
-func (n *node) goOn() {
+func (n *node) resume() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	close(n.stopped)
 	n.stopped = nil
 }
 
-// at does something once the node runs. A caller gives up after a while, but what it asked is done all the same, later.
+// at calls do once the node runs. The caller times out after a while, but do is still called later.
 func (n *node) at(do func(s *memory.Store)) error {
-	time.Sleep(rand.N(n.away + 1))
+	time.Sleep(rand.N(n.latency + 1))
 	n.mu.Lock()
 	stopped := n.stopped
 	n.mu.Unlock()
@@ -105,7 +104,7 @@ type result struct {
 	err    error
 }
 
-// do has f done at the node, and returns nothing of what it says if that is too late.
+// do calls f at the node, and discards its result after a timeout.
 func (n *node) do(f func(s *memory.Store) result) result {
 	in := make(chan result, 1)
 	if err := n.at(func(s *memory.Store) { in <- f(s) }); err != nil {
@@ -165,7 +164,7 @@ func (n *node) Recall(context.Context) (Memory, error) {
 	r := n.do(func(*memory.Store) result {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return result{memory: Memory{Server: n.server, Life: fmt.Sprint(n.server, "/", n.lives), Enrolled: n.enrolled,
+		return result{memory: Memory{Server: n.server, Life: fmt.Sprint(n.server, "/", n.epoch), Enrolled: n.enrolled,
 			Quarantine: max(0, time.Until(n.quarantine)), Clock: time.Now().Add(n.clock)}}
 	})
 	return r.memory, r.err
@@ -175,20 +174,9 @@ func (n *node) Enrol(_ context.Context, seen Memory, quarantine time.Duration) e
 	return n.do(func(*memory.Store) result {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !n.enrolled && seen.Life == fmt.Sprint(n.server, "/", n.lives) {
+		if !n.enrolled && seen.Life == fmt.Sprint(n.server, "/", n.epoch) {
 			n.enrolled, n.quarantine = true, time.Now().Add(quarantine)
 		}
 		return result{}
 	}).err
-}
-
-// enrolled returns a RedLock whose nodes have been asked for their memory.
-func enrolled(t *testing.T, nodes []Node, opts ...Option) *RedLock {
-	t.Helper()
-	r := New(nodes, opts...)
-	if err := r.Check(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = r.Close() })
-	return r
 }

@@ -1,0 +1,68 @@
+package redlock
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/latchkit/latchkit/core/driver"
+)
+
+var (
+	// ErrForgot means that a node has lost its data and has not been enrolled since.
+	ErrForgot = fmt.Errorf("%w: the node has lost its data", driver.ErrUnavailable)
+
+	errUnidentified = fmt.Errorf("%w: %w", driver.ErrUnsent, ErrForgot)
+	errNoReply      = fmt.Errorf("%w: no reply in time", driver.ErrUnavailable)
+	errOverloaded   = fmt.Errorf("%w: too many calls to the node are in flight", driver.ErrUnsent)
+)
+
+// unreachedError is errUnidentified for a node whose probe failed. Its text is the probe's error.
+type unreachedError struct{ error }
+
+func (e unreachedError) Is(target error) bool { return errors.Is(errUnidentified, target) }
+func (e unreachedError) Unwrap() error        { return e.error }
+
+func isRefusal(err error) bool     { return errors.Is(err, driver.ErrNotAcquired) }
+func isUnavailable(err error) bool { return errors.Is(err, driver.ErrUnavailable) }
+
+// permanentErrors do not go away with a retry.
+var permanentErrors = []error{driver.ErrConflict, driver.ErrDenied, driver.ErrClosed}
+
+// noMajorityError explains a broadcast that found neither a majority nor a holder. If one permanent
+// error alone prevents a majority, it returns that error.
+func (b *broadcast) noMajorityError() error {
+	var errs nodeErrors
+	for i, reply := range b.snapshot() {
+		if reply.err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", b.nodes[i].Name(), reply.err))
+		}
+	}
+
+	for _, permanent := range permanentErrors {
+		same := slices.DeleteFunc(slices.Clone(errs), func(err error) bool { return !errors.Is(err, permanent) })
+		if b.preventsMajority(len(same)) {
+			return same[0]
+		}
+	}
+	return errs
+}
+
+// nodeErrors is an ErrUnavailable that lists the errors of single nodes. It does not match their
+// sentinels, because one node's refusal or quarantine is not the RedLock's.
+type nodeErrors []error
+
+func (e nodeErrors) Error() string {
+	return fmt.Sprintf("%v: no majority of the nodes: %v", driver.ErrUnavailable, errors.Join(e...))
+}
+
+func (e nodeErrors) Is(target error) bool { return target == driver.ErrUnavailable }
+
+// As finds the nodes' network and server errors.
+func (e nodeErrors) As(target any) bool {
+	switch target.(type) {
+	case **driver.NotAcquiredError, **driver.QuarantineError:
+		return false
+	}
+	return errors.As(errors.Join(e...), target)
+}

@@ -1,0 +1,98 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+)
+
+// distance is the longest time that a call takes to reach a node.
+const distance = 2 * time.Millisecond // of nodes, at most
+
+// bubble runs test on a fake clock, with five enrolled nodes.
+func bubble(t *testing.T, test func(t *testing.T, r *RedLock, nodes []*node)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		nodes, as := newNodes(5)
+		for _, n := range nodes {
+			n.latency = distance
+		}
+		r := New(as)
+		if err := r.Check(); err != nil {
+			t.Fatal(err)
+		}
+		test(t, r, nodes)
+		if err := r.Close(); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(10 * time.Second) // let the background work finish
+	})
+}
+
+// holders returns the names of the nodes at which anyone holds "k".
+func holders(t *testing.T, nodes []*node) (have []string) {
+	t.Helper()
+	for _, n := range nodes {
+		info, err := n.memory().Inspect(t.Context(), driver.Key{Name: "k"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info.Held {
+			have = append(have, n.name)
+		}
+	}
+	return have
+}
+
+func mustAcquire(t *testing.T, r *RedLock, h *driver.Hold) {
+	t.Helper()
+	grant, err := r.Acquire(t.Context(), *h)
+	if err != nil {
+		t.Fatal(err)
+	}
+	h.Fence = grant.Fence
+	time.Sleep(2 * distance) // for the nodes that were not waited for
+}
+
+// attempt requests "k" as the engine does: after ErrUnavailable it releases what it may have got.
+func attempt(r *RedLock) error {
+	h := hold("k")
+	_, err := r.Acquire(context.Background(), h)
+	if errors.Is(err, driver.ErrUnavailable) {
+		_, _ = r.Release(context.Background(), h, driver.After{})
+	}
+	return err
+}
+
+func mustRefuse(t *testing.T, r *RedLock) {
+	t.Helper()
+	if err := attempt(r); !errors.Is(err, driver.ErrNotAcquired) {
+		t.Fatalf("got %v", err)
+	}
+}
+
+// enrolled returns a RedLock whose nodes have been probed.
+func enrolled(t *testing.T, nodes []Node, opts ...Option) *RedLock {
+	t.Helper()
+	r := New(nodes, opts...)
+	if err := r.Check(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = r.Close() })
+	return r
+}
+
+// clients returns new clients of the servers, as another process would have.
+func clients(servers []*redistest.Server) (all []redis.UniversalClient) {
+	for _, s := range servers {
+		all = append(all, s.Client())
+	}
+	return all
+}

@@ -1,0 +1,35 @@
+package redlock
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/latchkit/latchkit/core/driver"
+)
+
+// That includes the nodes that never had the hold.
+func TestRelease_CompletionReachesAllNodes(t *testing.T) {
+	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		nodes[3].loseData() // it is not enrolled yet
+		nodes[4].stop()
+		h := hold("k")
+		mustAcquire(t, r, &h)
+		_ = nodes[3].memory().ForceRelease(t.Context(), h.Key)
+		nodes[4].resume()
+		if _, err := r.Release(t.Context(), h, driver.After{Keep: time.Hour, Result: []byte("result")}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		nodes[0].loseData()
+		nodes[1].loseData()
+		time.Sleep(5 * time.Minute)
+		mustRefuse(t, r)
+		time.Sleep(5 * time.Minute)
+		_, err := r.Acquire(t.Context(), hold("k"))
+		var busy *driver.NotAcquiredError
+		if !errors.As(err, &busy) || !busy.Completed || string(busy.Result) != "result" {
+			t.Errorf("got %v", err)
+		}
+	})
+}
