@@ -17,9 +17,8 @@ import (
 	"strings"
 )
 
-// compile checks programs as the compiler does, each by itself, and returns everything that is wrong with them. The
-// packages that they import come compiled from the build cache, all at one request, and the programs themselves need no
-// code: a hundred of them take less than one that is linked.
+// compile type-checks each program and returns all errors. Imports come from the build cache and no
+// code is generated, so a hundred programs take less time than linking one.
 func compile(programs []string) ([]error, error) {
 	fset := token.NewFileSet()
 	var files []*ast.File
@@ -41,7 +40,7 @@ func compile(programs []string) ([]error, error) {
 		Error:    func(err error) { wrong = append(wrong, err) },
 	}
 	for _, file := range files {
-		_, _ = config.Check(file.Name.Name, fset, []*ast.File{file}, nil) // Error has been told
+		_, _ = config.Check(file.Name.Name, fset, []*ast.File{file}, nil) // errors go to config.Error
 	}
 	return wrong, nil
 }
@@ -59,7 +58,7 @@ func imported(files []*ast.File) []string {
 	return slices.Compact(paths)
 }
 
-// compiled returns the file with the types of each package of paths, and of all that they import in turn.
+// compiled returns the export data file of each package in paths and of its dependencies.
 func compiled(paths []string) (map[string]string, error) {
 	cmd := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)
 	cmd.Dir = root

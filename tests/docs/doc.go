@@ -1,6 +1,7 @@
-// Package docs holds the documentation to its word: every Go block is compiled, whole programs are run and posted
-// to, commands are run, and links lead somewhere. It is run with -count=1: go test does not know that pages have changed.
+// Package docs tests the documentation: Go blocks are compiled, complete programs and shell commands
+// are run, and links are followed. Run it with -count=1, because go test does not notice that a page
+// has changed.
 package docs
 
-// root is where the documentation stands, seen from this package's tests.
+// root is the repository's root, relative to this package.
 const root = "../.."

@@ -23,13 +23,13 @@ func allPages(t *testing.T) []page {
 	return all
 }
 
-// written are the pages without the translated one, whose code is the same, as TestTranslation sees to.
-func written(t *testing.T) []page {
+// originalPages leaves out the translation. TestTranslation checks that its code is the same.
+func originalPages(t *testing.T) []page {
 	t.Helper()
 	return slices.DeleteFunc(allPages(t), func(p page) bool { return strings.HasSuffix(p.name, ".zh-CN.md") })
 }
 
-// Every Go block is right: whole programs as they are, fragments in surroundings that a reader takes for granted.
+// Complete programs compile as they are, and fragments with the declarations of wrap.go.
 func TestGoBlocksCompile(t *testing.T) {
 	t.Parallel()
 	var programs []string
@@ -89,8 +89,8 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// The page on safety names tests that are there.
-func TestPromisesHaveTheirTests(t *testing.T) {
+// The tests that the safety page cites exist.
+func TestSafetyPageCitesExistingTests(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile(filepath.Join(root, "docs", "safety.md"))
 	if err != nil {
@@ -121,7 +121,7 @@ func TestPromisesHaveTheirTests(t *testing.T) {
 	}
 }
 
-// Each alert leads to the paragraph that helps.
+// Each alert links to an existing runbook section.
 func TestRunbooks(t *testing.T) {
 	t.Parallel()
 	rules, err := os.ReadFile(filepath.Join(root, "docs", "observability", "rules.yml"))
@@ -142,8 +142,8 @@ func TestRunbooks(t *testing.T) {
 	}
 }
 
-// The checks find what is wrong.
-func TestOfTheChecks(t *testing.T) {
+// The helpers of this package detect broken input.
+func TestHelpers(t *testing.T) {
 	p := readPage("docs/x.md", "# A & B: `c`…\n[a](y.md#z) `[no](link)`\n```go\nx := 1\n```\n")
 	if !p.slugs["a--b-c"] || len(p.links) != 1 || len(p.blocks) != 1 || p.blocks[0].line != 4 {
 		t.Errorf("%+v", p)
@@ -156,7 +156,7 @@ func TestOfTheChecks(t *testing.T) {
 		t.Error(text, err)
 	}
 	if _, err := program(block{text: "x := := 1"}); err == nil {
-		t.Error("nonsense is taken for Go")
+		t.Error("invalid Go was accepted")
 	}
 	text, err = program(block{page: "docs/x.md", line: 4, text: "err := core.New()"})
 	if err != nil {

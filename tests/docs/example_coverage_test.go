@@ -2,6 +2,7 @@ package docs
 
 import (
 	"go/ast"
+	"go/doc"
 	"go/parser"
 	"go/token"
 	"os"
@@ -10,10 +11,38 @@ import (
 	"testing"
 )
 
-// Every function that a package exports has an Example. Methods are shown by those of what returns them.
+var publicPackages = []string{
+	"core", "core/locktest", "ginlock", "echolock", "echo5lock", "httplock", "grpclock", "otellock", "fallback", "sqllock",
+	"contrib/fiberlock", "contrib/connectlock",
+}
+
+// A reader can copy an example from pkg.go.dev only if it imports nothing internal.
+func TestExamplesImportNothingInternal(t *testing.T) {
+	t.Parallel()
+	for _, pkg := range publicPackages {
+		files, err := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))
+		if err != nil || len(files) == 0 {
+			t.Fatal(pkg, err)
+		}
+		for _, file := range files {
+			parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
+			if err != nil {
+				t.Fatal(err)
+			}
+			hasExamples := len(doc.Examples(parsed)) > 0
+			for _, spec := range parsed.Imports {
+				if hasExamples && strings.Contains(spec.Path.Value, "/internal/") {
+					t.Errorf("%s has examples and imports %s", file, spec.Path.Value)
+				}
+			}
+		}
+	}
+}
+
+// Methods are not checked: they appear in the examples of their constructors.
 func TestEveryFunctionHasAnExample(t *testing.T) {
 	t.Parallel()
-	for _, pkg := range []string{"core", "core/locktest", "ginlock", "echolock", "echo5lock", "httplock", "grpclock", "otellock", "fallback"} {
+	for _, pkg := range publicPackages {
 		functions, examples := declaredIn(t, filepath.Join(root, pkg))
 		for _, name := range functions {
 			if !examples[name] {
@@ -23,7 +52,7 @@ func TestEveryFunctionHasAnExample(t *testing.T) {
 	}
 }
 
-// declaredIn returns the exported functions of a folder, and of what there are Examples.
+// declaredIn returns the exported functions of a directory, and the names that have an Example.
 func declaredIn(t *testing.T, dir string) (functions []string, examples map[string]bool) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))

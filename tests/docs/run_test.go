@@ -27,11 +27,11 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// patience is for the slowest machine; what is right ends within a few seconds.
-const patience = 5 * time.Minute
+// testTimeout allows for a slow machine. A correct command takes a few seconds.
+const testTimeout = 5 * time.Minute
 
-// Every command in a shell block works. Of examples, which their own tests run, and of what would install something or run this
-// test again, it is seen that it is there.
+// Every command in a shell block works. Examples have their own tests, and some commands would install
+// something or run this test again, so those are only checked to exist.
 func TestCommandsWork(t *testing.T) {
 	t.Parallel()
 	addr := startRedis(t)
@@ -53,7 +53,7 @@ func TestCommandsWork(t *testing.T) {
 				seen[command] = true
 				t.Run(command, func(t *testing.T) {
 					if _, err := locks.Acquire(t.Context(), "order:42"); err != nil && !errors.Is(err, core.ErrNotAcquired) {
-						t.Fatal(err) // the order that is looked at; one command takes it away
+						t.Fatal(err) // commands inspect this order, and one force-releases it
 					}
 					if err := try(t, strings.Fields(here.Replace(command)), "127.0.0.1"+listen, locks); err != nil {
 						t.Errorf("%s:%d: %v", b.page, b.line+i, err)
@@ -67,7 +67,7 @@ func TestCommandsWork(t *testing.T) {
 	}
 }
 
-// try runs a command, or looks whether it could be run.
+// try runs a command, or checks that its target exists.
 func try(t *testing.T, words []string, listen string, locks *core.Locks) error {
 	if words[0] == "lockctl" { // installed by a command before
 		words = append([]string{"go", "run", "./cmd/lockctl"}, words[1:]...)
@@ -102,7 +102,7 @@ func try(t *testing.T, words []string, listen string, locks *core.Locks) error {
 			return err
 		}
 		return resp.Body.Close()
-	case "curl -H": // of the debug page, which stands elsewhere
+	case "curl -H": // the debug page
 		server := httptest.NewServer(httplock.DebugHandler(locks))
 		defer server.Close()
 		there, err := url.Parse(strings.Trim(words[len(words)-1], "'"))
@@ -122,17 +122,17 @@ func try(t *testing.T, words []string, listen string, locks *core.Locks) error {
 	return nil
 }
 
-// endless tells whether a command goes on until it is interrupted.
+// endless reports whether a command runs until it is interrupted.
 func endless(words []string) bool {
 	return slices.Contains(words, "-serve") || slices.Contains(words, "watch")
 }
 
 func output(t *testing.T, name string, args ...string) error {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Dir = root
-	cmd.Stdin = strings.NewReader("yes\n") // for what asks first
+	cmd.Stdin = strings.NewReader("yes\n") // for commands that ask for confirmation
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("%w\n%s", err, out)
@@ -143,9 +143,9 @@ func output(t *testing.T, name string, args ...string) error {
 	return nil
 }
 
-// firstLine runs what does not end by itself until it has printed something.
+// firstLine runs an endless command until it prints a line.
 func firstLine(t *testing.T, program string, args ...string) error {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
 	stdout, err := cmd.StdoutPipe()
@@ -187,7 +187,7 @@ func executable(t *testing.T, args ...string) string {
 
 func exists(file string) bool { _, err := os.Stat(file); return err == nil }
 
-// The job of a night runs on one of the machines that have it. Here they ask once each, and no later than at any hour.
+// The documented nightly job runs on one of three instances. Each tries once, whatever the hour.
 func TestNightlyJobRunsOnce(t *testing.T) {
 	t.Parallel()
 	addr := startRedis(t)
@@ -230,7 +230,7 @@ func getJSON(ctx context.Context, url string) error {
 	return json.NewDecoder(resp.Body).Decode(&page)
 }
 
-// lockShop returns the engine of the service that the page on operations looks at.
+// lockShop returns an engine with the prefix that the documented commands use.
 func lockShop(t *testing.T, addr string) *core.Locks {
 	t.Helper()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})

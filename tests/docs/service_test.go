@@ -16,15 +16,15 @@ import (
 	"time"
 )
 
-// The addresses that the documentation uses, and which a test cannot: for them it puts others.
+// The addresses in the documentation. Tests replace them by those of their own servers.
 const (
 	docRedis  = "localhost:6379"
 	docListen = ":8080"
 )
 
-// services are the programs of the documentation that serve.
+// services returns the blocks that are complete HTTP services.
 func services(t *testing.T) (all []block) {
-	for _, p := range written(t) {
+	for _, p := range originalPages(t) {
 		for _, b := range p.blocks {
 			if b.lang == "go" && strings.HasPrefix(b.text, "package main") && strings.Contains(b.text, docListen) {
 				all = append(all, b)
@@ -37,7 +37,7 @@ func services(t *testing.T) (all []block) {
 	return all
 }
 
-// A whole service pays an order. When it is told to stop, it answers the request that it is at, frees the order, and ends.
+// On SIGTERM a service finishes the request in progress, releases its lock, and exits.
 func TestServicesServeAndStop(t *testing.T) {
 	t.Parallel()
 	addr := startRedis(t)
@@ -47,7 +47,7 @@ func TestServicesServeAndStop(t *testing.T) {
 			listen := "127.0.0.1" + freePort(t)
 			service := serve(t, listen, exec.Command(programOf(t, b)), "DOC_REDIS="+addr, "DOC_LISTEN="+listen)
 			if status := pay(t, listen, "42"); status != http.StatusOK {
-				t.Fatalf("a payment is answered %d", status)
+				t.Fatalf("a payment got status %d", status)
 			}
 			slow := fmt.Sprintf("slow%d", i)
 			answer := make(chan int)
@@ -55,7 +55,7 @@ func TestServicesServeAndStop(t *testing.T) {
 			for begun := time.Now(); ; time.Sleep(time.Millisecond) {
 				if info, err := locks.Inspect(t.Context(), "order:"+slow); err == nil && info.Held {
 					break
-				} else if time.Since(begun) > patience {
+				} else if time.Since(begun) > testTimeout {
 					t.Fatal("the order is not held", err)
 				}
 			}
@@ -63,7 +63,7 @@ func TestServicesServeAndStop(t *testing.T) {
 				t.Fatal(err)
 			}
 			if status := <-answer; status != http.StatusOK {
-				t.Errorf("a payment under way is answered %d", status)
+				t.Errorf("a payment under way got status %d", status)
 			}
 			select {
 			case <-service.ended:
@@ -83,18 +83,18 @@ func TestServicesServeAndStop(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-// Where nothing listens at the address of Redis, a service says so at once.
+// A service responds with 503 at once if Redis refuses connections.
 func TestServicesWithoutRedis(t *testing.T) {
 	t.Parallel()
 	for _, b := range services(t) {
 		t.Run(fmt.Sprintf("%s:%d", b.page, b.line), func(t *testing.T) {
 			listen := "127.0.0.1" + freePort(t)
 			serve(t, listen, exec.Command(programOf(t, b)), "DOC_REDIS=127.0.0.1"+freePort(t), "DOC_LISTEN="+listen)
-			least := patience
-			for range 5 { // of which a busy machine delays some
+			least := testTimeout
+			for range 5 { // a busy machine may delay some of them
 				begun := time.Now()
 				if status := pay(t, listen, "42"); status != http.StatusServiceUnavailable {
-					t.Fatalf("without Redis a payment is answered %d", status)
+					t.Fatalf("without Redis a payment got status %d", status)
 				}
 				least = min(least, time.Since(begun))
 			}
@@ -106,7 +106,7 @@ func TestServicesWithoutRedis(t *testing.T) {
 	http.DefaultClient.CloseIdleConnections()
 }
 
-// Every client of one server that a reader may copy gives up at once when nothing listens. Its default is five attempts.
+// Every documented client fails fast if Redis is down. By default go-redis dials five times.
 func TestClientsGiveUpAtOnce(t *testing.T) {
 	t.Parallel()
 	n := 0
@@ -127,7 +127,7 @@ func TestClientsGiveUpAtOnce(t *testing.T) {
 	}
 }
 
-// Every gRPC stream that a reader may copy has a limit. Without one a client that falls silent keeps its lock.
+// Every documented gRPC stream has a time limit. Without one, an idle client keeps its lock.
 func TestStreamsHaveALimit(t *testing.T) {
 	t.Parallel()
 	n := 0
@@ -187,8 +187,8 @@ func serve(t *testing.T, addr string, cmd *exec.Cmd, env ...string) process {
 	}
 }
 
-// surroundingsOfPrograms are what a test puts into a program: its addresses, its end, and orders that take until the process
-// has been told to stop, and a moment longer.
+// surroundingsOfPrograms is added to each program: its addresses, a way to exit, and slow orders that
+// last until shortly after SIGTERM.
 const surroundingsOfPrograms = `package main
 
 import (
@@ -203,13 +203,13 @@ var docRedis, docListen = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN")
 
 func exit() { os.Exit(0) }
 
-var told = make(chan os.Signal, 1) // from the start, or the signal may come before somebody listens
+var terminated = make(chan os.Signal, 1) // registered in init, so that no signal is missed
 
-func init() { signal.Notify(told, syscall.SIGTERM) }
+func init() { signal.Notify(terminated, syscall.SIGTERM) }
 
 func paid(order string) string {
 	if strings.HasPrefix(order, "slow") {
-		<-told
+		<-terminated
 		time.Sleep(200 * time.Millisecond)
 	}
 	return order
@@ -226,8 +226,8 @@ func programOf(t *testing.T, b block) string {
 	return build(t, name, map[string]string{"main.go": intoPrograms.Replace(b.text), "surroundings.go": surroundingsOfPrograms})
 }
 
-// build returns the program that the files are. They are laid over the module, so that the module's requirements hold for
-// them, and nothing is written there.
+// build compiles files and returns the executable. An overlay places them in this module, so they use
+// its requirements without being written there.
 func build(t *testing.T, name string, files map[string]string) string {
 	t.Helper()
 	base, err := filepath.Abs(root)

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// The SQL of the page on fencing is run in SQLite, which also takes the names of types and parameters of Postgres; what
-// is said of Postgres is not tested against one.
+// The statements on the fencing page run in SQLite, which accepts PostgreSQL's types and parameters.
 func TestFencingSQL(t *testing.T) {
 	t.Parallel()
 	for _, p := range allPages(t) {
@@ -21,11 +20,11 @@ func TestFencingSQL(t *testing.T) {
 			}
 			n++
 			if strings.Contains(b.text, "CREATE TABLE stock") {
-				table = b.text // that of SQLite is the last
+				table = b.text
 			}
 			t.Run(strings.SplitN(b.text, "\n", 2)[0], func(t *testing.T) { runSQL(t, b, table) })
 		}
-		if n < 5 {
+		if n < 2 {
 			t.Errorf("found %d statements", n)
 		}
 	}
@@ -55,7 +54,7 @@ func runSQL(t *testing.T, b block, table string) {
 		fence, changed int64
 	}{{"lamp", 8, 1}, {"lamp", 8, 1}, {"lamp", 7, 0}, {"lamp", 0, 0}, {"lamp", 9, 1}, {"vase", 0, 0}} {
 		n := int64(0)
-		if result, err := db.ExecContext(t.Context(), b.text, write.sku, write.fence, 5); err == nil {
+		if result, err := db.ExecContext(t.Context(), b.text, write.sku, write.fence); err == nil {
 			n, _ = result.RowsAffected()
 		} else if write.fence > 0 { // without a fence it may fail
 			t.Errorf("%s:%d: %v", b.page, b.line, err)

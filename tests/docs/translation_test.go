@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// The Chinese README says what the English one does, as far as a test can see: paragraph by paragraph they have the same code,
-// links and figures. Who changes one changes the other.
+// The two READMEs have the same code, links and figures, paragraph by paragraph.
 func TestTranslation(t *testing.T) {
 	t.Parallel()
 	english, chinese := outlineOf(t, "README.md"), outlineOf(t, "README.zh-CN.md")

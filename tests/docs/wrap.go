@@ -23,12 +23,15 @@ var imports = map[string]string{
 	"otellock": module + "/otellock", "fallback": module + "/fallback",
 	"chi": "github.com/go-chi/chi/v5", "rest": "github.com/zeromicro/go-zero/rest", "pathvar": "github.com/zeromicro/go-zero/rest/pathvar",
 	"huma": "github.com/danielgtaylor/huma/v2", "humago": "github.com/danielgtaylor/huma/v2/adapters/humago",
+	"sqllock": module + "/sqllock", "pgx": "github.com/jackc/pgx/v5", "pgxpool": "github.com/jackc/pgx/v5/pgxpool", "gorm": "gorm.io/gorm",
+	"fiberlock": module + "/contrib/fiberlock", "fiber": "github.com/gofiber/fiber/v3",
+	"connectlock": module + "/contrib/connectlock", "connect": "connectrpc.com/connect",
 	"gocron": "github.com/go-co-op/gocron/v2", "gocronlock": module + "/contrib/gocronlock",
 }
 
 const module = "github.com/latchkit/latchkit"
 
-// surroundings is what a reader takes for granted around a fragment.
+// surroundings declares what a fragment may use without declaring it.
 const surroundings = `
 var (
 	ctx    context.Context
@@ -47,20 +50,22 @@ func work(ctx context.Context) error { return ctx.Err() }
 func makeReport(ctx context.Context) (string, error) { return "42 orders", ctx.Err() }
 `
 
-// frameworks are the surroundings that differ: the first whose package a fragment names is its own.
+// frameworks add declarations to a fragment: those of the first package that it uses.
 var frameworks = []struct{ name, code string }{
 	{"ginlock", "var r *gin.Engine\nvar pay, create, checkout, buy gin.HandlerFunc\nvar theShop, user ginlock.KeyFunc\nvar wait ginlock.Option\n"},
 	{"gin", "var r *gin.Engine\nvar pay gin.HandlerFunc\n"},
 	{"echolock", "var e *echo.Echo\nvar pay echo.HandlerFunc\n"},
 	{"echo5lock", "var e *echo5.Echo\nvar pay echo5.HandlerFunc\n"},
+	{"fiberlock", "var app *fiber.App\nvar pay fiber.Handler\n"},
+	{"connectlock", "var mux *http.ServeMux\n"},
 	{"chi", "var r chi.Router\nvar pay http.HandlerFunc\n"},
 	{"pathvar", "var config rest.RestConf\nvar pay http.HandlerFunc\n"},
 	{"grpclock", "var lock grpclock.KeyFunc\nvar tls credentials.TransportCredentials\n"},
 	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar admin func(http.Handler) http.Handler\n"},
 }
 
-// program makes a package of a block that compiles if the block is right. A fragment is a function's body, or
-// declarations.
+// program turns a block into a package that compiles if the block is correct. A fragment is either
+// declarations or the body of a function.
 func program(b block) (string, error) {
 	at := fmt.Sprintf("//line %s:%d\n", b.page, b.line)
 	if strings.HasPrefix(b.text, "package ") {
@@ -110,7 +115,7 @@ func complete(text string) (string, error) {
 	return head.String() + text, nil
 }
 
-// declared are the names that a body declares at its top, which a fragment need not use.
+// declared returns the top-level variables of body. A fragment need not use them.
 func declared(body *ast.BlockStmt) []string {
 	var all []string
 	add := func(names ...*ast.Ident) {
