@@ -1,4 +1,4 @@
-// Package drivertest says whether a driver.Backend keeps what package driver promises.
+// Package drivertest is the conformance suite for implementations of [driver.Backend].
 package drivertest
 
 import (
@@ -13,18 +13,19 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Run tests the Backends that newBackend makes, one for each test. They may share a store, for each test has keys of its own. Those
-// that wait do so at the same time.
+// Run runs the suite, calling newBackend once per test. The tests run in parallel. The backends may
+// share a server, because each test uses its own key prefix.
 //
-// A store that cannot carry something, such as holds for readers, answers ErrInvalidOption with a reason; the tests of it are
-// skipped. Times are those of a slow store on a busy machine: nothing has to be quick but what lasts by its TTL.
+// A backend that lacks a feature, such as shared holds, must return [driver.ErrInvalidOption] with a
+// reason; the tests of that feature are then skipped. Timeouts allow for a slow backend on a busy
+// machine.
 func Run(t *testing.T, newBackend func(t *testing.T) driver.Backend) {
-	t.Run("drivertest", func(t *testing.T) { // which ends with the last of them
+	t.Run("drivertest", func(t *testing.T) { // returns when the parallel tests have ended
 		for _, c := range tests {
 			t.Run(c.name, func(t *testing.T) {
-				s := &suite{T: t, store: newBackend(t), prefix: "drivertest:" + random(4) + ":", fences: map[driver.Key]int64{}}
+				s := &suite{T: t, backend: newBackend(t), prefix: "drivertest:" + random(4) + ":", fences: map[driver.Key]int64{}}
 				t.Cleanup(func() {
-					if err := s.store.Close(); err != nil {
+					if err := s.backend.Close(); err != nil {
 						t.Errorf("close: %v", err)
 					}
 				})
@@ -37,17 +38,17 @@ func Run(t *testing.T, newBackend func(t *testing.T) driver.Backend) {
 
 const (
 	long  = 20 * time.Second       // a TTL that outlives its test
-	short = 600 * time.Millisecond // one that ends in it, and that a RedLock on a busy machine still grants
+	short = 600 * time.Millisecond // a TTL that expires during its test, but that a busy RedLock still grants
 )
 
-// suite is what a test works with.
+// suite is the state of one test.
 type suite struct {
 	*testing.T
-	store  driver.Backend
-	prefix string
+	backend driver.Backend
+	prefix  string
 
 	mu     sync.Mutex
-	fences map[driver.Key]int64 // the greatest that was granted or reported
+	fences map[driver.Key]int64 // the greatest token granted or reported for each key
 }
 
 // hold returns an exclusive hold by a new owner.
@@ -67,7 +68,7 @@ func (s *suite) limited(name string, limit int) driver.Hold {
 	return h
 }
 
-// waiting returns h as it asks while it waits: with a place in line.
+// waiting returns h with a ticket for the wait queue.
 func waiting(h driver.Hold) driver.Hold {
 	h.Turn = driver.NewTurn(random(8), h)
 	return h
@@ -90,11 +91,11 @@ func random(bytes int) string {
 	return hex.EncodeToString(b)
 }
 
-// try asks once, and again when the store could not serve, for the same owner may. The fence must have grown.
+// try calls Acquire, retrying while the backend is unavailable, and checks that the token has grown.
 func (s *suite) try(h driver.Hold) (grant driver.Grant, err error) {
 	s.Helper()
-	s.eventually("the store serves", func() bool {
-		grant, err = s.store.Acquire(s.Context(), h)
+	s.eventually("the backend is available", func() bool {
+		grant, err = s.backend.Acquire(s.Context(), h)
 		return !errors.Is(err, driver.ErrUnavailable)
 	})
 	if err == nil && grant.Fence != 0 && h.Join == "" {
@@ -105,16 +106,16 @@ func (s *suite) try(h driver.Hold) (grant driver.Grant, err error) {
 	return grant, err
 }
 
-// again asks for a hold that stands, as after a lost reply.
+// again repeats Acquire for a current hold, as after a lost reply.
 func (s *suite) again(h driver.Hold) driver.Grant {
 	s.Helper()
-	grant, err := s.store.Acquire(s.Context(), h)
+	grant, err := s.backend.Acquire(s.Context(), h)
 	s.want(err, nil)
 	s.reported(h.Key, grant.Fence)
 	return grant
 }
 
-// reported notes a fence that all later ones have to exceed, and returns the greatest before it.
+// reported records a token that later ones must exceed, and returns the greatest earlier one.
 func (s *suite) reported(key driver.Key, fence int64) (last int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,12 +146,12 @@ func (s *suite) refused(h driver.Hold) *driver.NotAcquiredError {
 	_, err := s.try(h)
 	var busy *driver.NotAcquiredError
 	if !errors.As(err, &busy) {
-		s.Fatalf("acquire %s, which others have: got %v, want a NotAcquiredError", driver.Quote(h.Key.Name), err)
+		s.Fatalf("acquire %s, which is held: got %v, want a NotAcquiredError", driver.Quote(h.Key.Name), err)
 	}
 	return busy
 }
 
-// soon acquires h once others have gone, and returns how long that took.
+// soon polls until h is granted, and returns how long that took.
 func (s *suite) soon(h driver.Hold) time.Duration {
 	s.Helper()
 	began := time.Now()
@@ -165,19 +166,19 @@ func (s *suite) soon(h driver.Hold) time.Duration {
 }
 
 func (s *suite) extend(h driver.Hold) error {
-	_, err := s.store.Extend(s.Context(), h)
+	_, err := s.backend.Extend(s.Context(), h)
 	return err
 }
 
 func (s *suite) end(h driver.Hold, after driver.After) error {
-	_, err := s.store.Release(s.Context(), h, after)
+	_, err := s.backend.Release(s.Context(), h, after)
 	if err == driver.ErrLater {
 		return nil
 	}
 	return err
 }
 
-// release ends holds that stand.
+// release ends current holds.
 func (s *suite) release(holds ...driver.Hold) {
 	s.Helper()
 	for _, h := range holds {
@@ -185,10 +186,10 @@ func (s *suite) release(holds ...driver.Hold) {
 	}
 }
 
-// watch returns a function that waits until the store wakes with turn.
+// watch returns a function that waits for a wake-up with the given turn.
 func (s *suite) watch(key driver.Key) (hears func(turn string)) {
 	heard := make(chan string, 1000)
-	s.Cleanup(s.store.Watch(key, func(turn string) {
+	s.Cleanup(s.backend.Watch(key, func(turn string) {
 		select {
 		case heard <- turn:
 		default:
@@ -221,21 +222,21 @@ func (s *suite) eventually(what string, ok func() bool) {
 	s.Helper()
 	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(end) {
-			s.Fatalf("never: %s", what)
+			s.Fatalf("timed out waiting until %s", what)
 		}
 	}
 }
 
-// needs skips the test when the store cannot carry h.
+// needs skips the test if the backend does not support holds like h.
 func (s *suite) needs(h driver.Hold) {
 	s.Helper()
-	s.skipUnable(s.unable(h))
+	s.skipUnsupported(s.unsupported(h))
 }
 
-// unable tries h on a key of its own, and returns the ErrInvalidOption of a store that cannot carry such a hold.
-func (s *suite) unable(h driver.Hold) error {
+// unsupported tries h on a separate key, and returns the backend's ErrInvalidOption, if any.
+func (s *suite) unsupported(h driver.Hold) error {
 	s.Helper()
-	h.Key.Name = "unable"
+	h.Key.Name = "unsupported"
 	_, err := s.try(h)
 	if !errors.Is(err, driver.ErrInvalidOption) {
 		s.want(err, nil)
@@ -245,7 +246,7 @@ func (s *suite) unable(h driver.Hold) error {
 	return err
 }
 
-func (s *suite) skipUnable(err error) {
+func (s *suite) skipUnsupported(err error) {
 	s.Helper()
 	if !errors.Is(err, driver.ErrInvalidOption) {
 		return
@@ -256,14 +257,14 @@ func (s *suite) skipUnable(err error) {
 	s.Skip(err)
 }
 
-// inspector skips the test when the store cannot inspect.
+// inspector skips the test if the backend cannot inspect.
 func (s *suite) inspector() driver.Inspector {
 	s.Helper()
-	inspector, ok := s.store.(driver.Inspector)
+	inspector, ok := s.backend.(driver.Inspector)
 	if !ok {
-		s.Skip("the store is no driver.Inspector")
+		s.Skip("the backend is not a driver.Inspector")
 	}
 	_, err := inspector.Inspect(s.Context(), s.hold("never").Key)
-	s.skipUnable(err)
+	s.skipUnsupported(err)
 	return inspector
 }
