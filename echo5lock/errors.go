@@ -1,8 +1,10 @@
 package echo5lock
 
 import (
+	"encoding/json"
 	"log/slog"
 	"net/http"
+	"reflect"
 
 	"github.com/labstack/echo/v5"
 
@@ -29,6 +31,21 @@ func (e *refusalError) StatusCode() int { return e.refusal.Status }
 
 func (e *refusalError) Unwrap() error {
 	return echo.NewHTTPError(e.refusal.Status, e.refusal.Title).Wrap(e.refusal)
+}
+
+// As lets echo's ProblemDetailsHTTPErrorHandler find the problem as an *echo.ProblemError. The type is
+// matched by name, because the oldest supported echo does not have it.
+func (e *refusalError) As(target any) bool {
+	t := reflect.TypeOf(target).Elem()
+	if t.Kind() != reflect.Pointer {
+		return false
+	}
+	if t.Elem().Name() != "ProblemError" || t.Elem().PkgPath() != reflect.TypeFor[echo.Echo]().PkgPath() {
+		return false
+	}
+
+	problem, err := e.refusal.MarshalJSON()
+	return err == nil && json.Unmarshal(problem, target) == nil
 }
 
 // MarshalJSON returns the response body. It also sets the Content-Type, because only now is it

@@ -1,10 +1,6 @@
 package echo5lock
 
 import (
-	"errors"
-	"net/http"
-	"strings"
-
 	"github.com/labstack/echo/v5"
 
 	"github.com/latchkit/latchkit/core"
@@ -58,16 +54,23 @@ func (m *middleware) wrap(next echo.HandlerFunc) echo.HandlerFunc {
 		if m.skip != nil && m.skip(c) || !matches(c) {
 			return next(c)
 		}
-		x := &exchange{middleware: m, c: c, next: next}
-		if rejection := m.Serve(c.Response(), c.Request(), x); rejection != nil {
+
+		x := &exchange{middleware: m, c: c, next: next, outer: c.Request(), outerWriter: c.Response()}
+		rejection := m.Serve(x.outerWriter, x.outer, x)
+		switch {
+		case rejection == nil:
+			return x.err
+		case x.isRecycled():
+			return httplock.RefusalOf(x.outer.Context(), rejection) // the timeout has responded
+		default:
 			return m.refuse(c, rejection)
 		}
-		return x.err
 	}
 }
 
-// matches tells whether the request has found a route, or, before the routing (in Pre), whether it will. Echo runs the
-// middlewares also for "not found" and "method not allowed", and a group answers at and below its prefix by routes of its own.
+// matches reports whether the request has matched a route or, in Pre, whether it will. echo also runs
+// the middlewares for "not found" and "method not allowed", and a group has fallback routes of its
+// own at and below its prefix.
 func matches(c *echo.Context) bool {
 	route := c.RouteInfo()
 	if route.Name == "" && route.Path == "" {
@@ -75,67 +78,32 @@ func matches(c *echo.Context) bool {
 		c.Echo().Router().Route(probe)
 		route = probe.RouteInfo()
 	}
-	return route.Name != echo.NotFoundRouteName && route.Name != echo.MethodNotAllowedRouteName && route.Method != echo.RouteNotFound
+
+	isFallback := route.Name == echo.NotFoundRouteName || route.Name == echo.MethodNotAllowedRouteName
+	return !isFallback && route.Method != echo.RouteNotFound
 }
 
-// exchange implements web.Exchange.
-type exchange struct {
-	*middleware
-	c    *echo.Context
-	next echo.HandlerFunc
-	err  error // the handler's
-}
-
-// Route takes the method from the route: that of the request may be any, as the client likes.
-func (x *exchange) Route() string {
-	path, method := x.c.Path(), x.c.RouteInfo().Method
-	switch {
-	case path == "":
-		return ""
-	case method == echo.RouteAny:
-		return "ANY " + strings.TrimSuffix(path, "/") // no subtree, as it would be with http.ServeMux
-	}
-	return method + " " + path
-}
-
-// Handle runs the handler. An error that counts as a success is answered here, so that it can be kept.
-func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
-	c, request, response := x.c, x.c.Request(), x.c.Response()
-	c.SetRequest(r)
-	c.SetResponse(o.Writer())
-	defer func() {
-		web.CopyBack(request, c.Request())
-		c.SetRequest(request)
-		c.SetResponse(response)
-	}()
-	x.err = x.next(c)
-	if x.isSuccess == nil {
-		return x.err == nil && web.Succeeded(o.Status()), x.err
-	}
-	brokenOff := !o.Answered() && x.err != nil && errors.Is(x.err, r.Context().Err())
-	success = x.isSuccess(c, x.err) && !brokenOff && admit.Loss(r.Context(), x.err) == nil
-	if success && x.err != nil {
-		c.Echo().HTTPErrorHandler(c, x.err)
-	}
-	return success, x.err
-}
-
-// refuse answers the request. A handler of the user's that neither answers nor returns an error must not end as an empty
-// 200, nor one that hands the refusal back as a 500.
-func (m *middleware) refuse(c *echo.Context, v *admit.Rejection) error {
-	if web.Replay(c.Request().Context(), c.Response(), v) {
+// refuse responds to a rejected request, or returns the error for it.
+func (m *middleware) refuse(c *echo.Context, rejection *admit.Rejection) error {
+	if web.Replay(c.Response(), c.Request(), rejection) {
 		return nil
 	}
-	refusal := httplock.RefusalOf(c.Request().Context(), v)
-	if m.onError != nil {
-		response := c.Response()
-		o := web.Watch(response)
-		c.SetResponse(o.Writer())
-		err := m.onError(c, refusal)
-		c.SetResponse(response)
-		if err != nil && err != error(refusal) || o.Answered() {
-			return err
-		}
+
+	refusal := httplock.RefusalOf(c.Request().Context(), rejection)
+	if m.onError == nil {
+		return httpError(c, refusal)
+	}
+
+	outerWriter := c.Response()
+	rec := web.Watch(outerWriter)
+	c.SetResponse(rec.Writer())
+	err := m.onError(c, refusal)
+	c.SetResponse(outerWriter)
+
+	// Doing nothing must not send an empty 200, and returning the refusal must not send a 500.
+	hasOwnError := err != nil && err != error(refusal)
+	if hasOwnError || rec.Answered() {
+		return err
 	}
 	return httpError(c, refusal)
 }

@@ -1,9 +1,6 @@
 package echolock
 
 import (
-	"errors"
-	"net/http"
-
 	"github.com/labstack/echo/v4"
 
 	"github.com/latchkit/latchkit/core"
@@ -58,68 +55,43 @@ func (m *middleware) wrap(next echo.HandlerFunc) echo.HandlerFunc {
 		if m.skip != nil && m.skip(c) || !m.routes.match(c) {
 			return next(c)
 		}
-		x := &exchange{middleware: m, c: c, next: next}
-		if rejection := m.Serve(c.Response().Writer, c.Request(), x); rejection != nil {
+
+		x := &exchange{middleware: m, c: c, next: next, outer: c.Request(), response: c.Response()}
+		x.outerWriter = x.response.Writer
+
+		rejection := m.Serve(x.outerWriter, x.outer, x)
+		switch {
+		case rejection == nil:
+			return x.err
+		case x.isRecycled():
+			return httplock.RefusalOf(x.outer.Context(), rejection) // the timeout has responded
+		default:
 			return m.refuse(c, rejection)
 		}
-		return x.err
 	}
 }
 
-// exchange implements web.Exchange.
-type exchange struct {
-	*middleware
-	c    echo.Context
-	next echo.HandlerFunc
-	err  error // the handler's
-}
-
-func (x *exchange) Route() string {
-	if x.c.Path() == "" {
-		return ""
-	}
-	return x.c.Request().Method + " " + x.c.Path()
-}
-
-// Handle runs the handler. An error that counts as a success is answered here, so that it can be kept.
-func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
-	c, outer, response := x.c, x.c.Request(), x.c.Response()
-	within := response.Writer
-	c.SetRequest(r)
-	response.Writer = o.Writer()
-	defer func() {
-		web.CopyBack(outer, c.Request())
-		c.SetRequest(outer)
-		response.Writer = within
-	}()
-	x.err = x.next(c)
-	if x.isSuccess == nil {
-		return x.err == nil && web.Succeeded(o.Status()), x.err
-	}
-	brokenOff := !o.Answered() && x.err != nil && errors.Is(x.err, r.Context().Err())
-	success = x.isSuccess(c, x.err) && !brokenOff && admit.Loss(r.Context(), x.err) == nil
-	if success && x.err != nil {
-		c.Error(x.err)
-	}
-	return success, x.err
-}
-
-// refuse answers the request. A handler of the user's that neither answers nor returns an error must not end as an empty
-// 200, nor one that hands the refusal back as a 500.
-func (m *middleware) refuse(c echo.Context, v *admit.Rejection) error {
-	if web.Replay(c.Request().Context(), c.Response(), v) {
+// refuse responds to a rejected request, or returns the error for it.
+func (m *middleware) refuse(c echo.Context, rejection *admit.Rejection) error {
+	if web.Replay(c.Response(), c.Request(), rejection) {
 		return nil
 	}
-	refusal := httplock.RefusalOf(c.Request().Context(), v)
-	if m.onError != nil {
-		response := c.Response()
-		within, o := response.Writer, web.Watch(response.Writer)
-		response.Writer = o.Writer()
-		err := m.onError(c, refusal)
-		response.Writer = within
-		if err != nil && err != error(refusal) || o.Answered() {
-			return err
-		}
+
+	refusal := httplock.RefusalOf(c.Request().Context(), rejection)
+	if m.onError == nil {
+		return httpError(c, refusal)
+	}
+
+	response := c.Response()
+	outerWriter, rec := response.Writer, web.Watch(response.Writer)
+	response.Writer = rec.Writer()
+	err := m.onError(c, refusal)
+	response.Writer = outerWriter
+
+	// Doing nothing must not send an empty 200, and returning the refusal must not send a 500.
+	hasOwnError := err != nil && err != error(refusal)
+	if hasOwnError || rec.Answered() {
+		return err
 	}
 	return httpError(c, refusal)
 }

@@ -1,7 +1,6 @@
 package ginlock
 
 import (
-	"errors"
 	"net/http"
 
 	"github.com/gin-gonic/gin"
@@ -56,63 +55,27 @@ func (m *middleware) handle(c *gin.Context) {
 	if c.FullPath() == "" || m.skip != nil && m.skip(c) {
 		return
 	}
-	if rejection := m.Serve(c.Writer, c.Request, &exchange{middleware: m, c: c}); rejection != nil {
+
+	x := &exchange{middleware: m, c: c, outer: c.Request}
+	if rejection := m.Serve(c.Writer, c.Request, x); rejection != nil && !x.isRecycled() {
 		m.refuse(c, rejection)
 	}
 }
 
-// exchange implements web.Exchange.
-type exchange struct {
-	*middleware
-	c      *gin.Context
-	writer writer
-}
-
-func (x *exchange) Route() string { return x.c.Request.Method + " " + x.c.FullPath() }
-
-// Handle runs the handlers. An error that was added while no body was written is left to an error middleware, which has not
-// answered yet.
-func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
-	c, before := x.c, len(x.c.Errors)
-	outer, within := c.Request, c.Writer
-	x.writer = writer{within, o, o.Writer()}
-	c.Request, c.Writer = r, &x.writer
-	defer func() {
-		web.CopyBack(outer, c.Request)
-		c.Request = outer
-		c.Writer = within
-	}()
-	c.Next()
-	for _, e := range c.Errors[min(before, len(c.Errors)):] {
-		err = errors.Join(err, e.Err) // c.Error takes a gin.Error further in for the whole
-	}
-	if c.Writer.Written() && !o.Answered() { // past the outcome, as by Engine.HandleContext: so it cannot be kept
-		o.Unfinished()
-		o.Begin(c.Writer.Status())
-	}
-	if err != nil {
-		o.Unfinished()
-	} else if status := c.Writer.Status(); status != http.StatusOK && !c.Writer.Written() {
-		o.WriteHeader(status) // gin has noted it, and sends it at the end
-	}
-	if x.isSuccess != nil {
-		return x.isSuccess(c), err
-	}
-	return web.Succeeded(c.Writer.Status()) && (err == nil || o.Answered()), err
-}
-
-// refuse answers the request. An error of the server's stands in c.Errors too, for logs.
-func (m *middleware) refuse(c *gin.Context, v *admit.Rejection) {
+// refuse responds to a rejected request. It also adds a server error to c.Errors, for logging.
+func (m *middleware) refuse(c *gin.Context, rejection *admit.Rejection) {
 	c.Abort()
-	if web.Replay(c.Request.Context(), c.Writer, v) {
+	if web.Replay(c.Writer, c.Request, rejection) {
 		return
 	}
-	refusal := httplock.RefusalOf(c.Request.Context(), v)
+
+	refusal := httplock.RefusalOf(c.Request.Context(), rejection)
 	if m.onError != nil {
-		c.Status(refusal.Status) // a handler that writes nothing must not end as an empty 200
+		c.Status(refusal.Status) // so that a handler that writes nothing does not send an empty 200
 		m.onError(c, refusal)
 		return
 	}
+
 	if refusal.Status >= http.StatusInternalServerError {
 		_ = c.Error(refusal)
 	}

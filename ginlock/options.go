@@ -27,7 +27,7 @@ func WithAcquire(opts ...core.Option) Option {
 }
 
 // WithCooldown rejects duplicates as completed for d, at most 31 days, after a success. After a
-// failure the next request runs at once. 0 disables it. A success is a 2xx response, or what
+// failure the next request runs at once. 0 disables it. A success is a 2xx or 303 response, or what
 // [WithSuccess] accepts. A request whose lock was lost starts no cooldown.
 //
 // The cooldown belongs to the operation, "METHOD pattern key", and the lock to the resource: after
@@ -43,8 +43,9 @@ func WithCooldown(d time.Duration) Option {
 // the next request runs. The key must name one submission of one user, such as Join(user,
 // Header("Idempotency-Key")). 0 disables it; any other value overrides [WithCooldown].
 //
-// It implies [WithDetached], so make it the outermost lock. The whole body is read first; see
-// [WithMaxBody]. docs/duplicates.md says what is stored, and when a request can still run twice.
+// It implies [WithDetached], so make it the outermost lock. Requests are compared by method, path,
+// query and body; see [WithFingerprint], [WithoutFingerprint] and [WithMaxBody]. docs/duplicates.md
+// says what is stored, and when a request can still run twice.
 func WithReplay(keep time.Duration) Option {
 	admit.RequireReplay(keep)
 	return func(m *middleware) { m.Replay = keep }
@@ -84,9 +85,9 @@ func WithRetryAfter(d time.Duration) Option {
 // handler that is registered for several methods is a separate operation for each.
 func WithPerRoute() Option { return func(m *middleware) { m.PerRoute = true } }
 
-// WithMaxBody sets how many bytes of a body are read before the lock is taken; the default is 1
-// MiB. A longer body gets 413 if the key or [WithReplay] needs it, and is otherwise left to the
-// handler.
+// WithMaxBody sets the size limit of a body that is buffered before the lock is taken; the default
+// is 1 MiB. A larger body gets 413 if the key or the fingerprint needs it, and is otherwise left to
+// the handler. Buffered bodies share one budget; see [httplock.SetBodyBudget].
 func WithMaxBody(n int64) Option {
 	admit.RequireBytes("WithMaxBody", n, 1)
 	return func(m *middleware) { m.MaxBody = n }

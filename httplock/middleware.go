@@ -40,44 +40,29 @@ func (c *config) wrap(next http.Handler) http.Handler {
 			next.ServeHTTP(w, r)
 			return
 		}
-		if rejection := c.Serve(w, r, &exchange{c, next, r}); rejection != nil {
+
+		if rejection := c.Serve(w, r, &exchange{config: c, next: next, outer: r}); rejection != nil {
 			c.refuse(w, r, rejection)
 		}
 	})
 }
 
-// exchange implements web.Exchange.
-type exchange struct {
-	*config
-	next  http.Handler
-	outer *http.Request
-}
-
-func (x *exchange) Route() string { return x.outer.Pattern }
-
-// Handle runs the handler.
-func (x *exchange) Handle(o *web.Recorder, r *http.Request) (success bool, err error) {
-	defer web.CopyBack(x.outer, r)
-	x.next.ServeHTTP(o.Writer(), r)
-	if x.isSuccess != nil {
-		return x.isSuccess(r, o.Status()), nil
-	}
-	return web.Succeeded(o.Status()), nil
-}
-
-// refuse answers the request. A handler of the user's that writes nothing must not end as an empty 200.
-func (c *config) refuse(w http.ResponseWriter, r *http.Request, v *admit.Rejection) {
-	if web.Replay(r.Context(), w, v) {
+// refuse responds to a rejected request.
+func (c *config) refuse(w http.ResponseWriter, r *http.Request, rejection *admit.Rejection) {
+	if web.Replay(w, r, rejection) {
 		return
 	}
-	refusal := RefusalOf(r.Context(), v)
+
+	refusal := RefusalOf(r.Context(), rejection)
 	if c.onError == nil {
 		refusal.Write(w)
 		return
 	}
-	o := web.Watch(w)
-	c.onError(o.Writer(), r, refusal)
-	if !o.Answered() {
+
+	// An error handler that writes nothing must not send an empty 200.
+	rec := web.Watch(w)
+	c.onError(rec.Writer(), r, refusal)
+	if !rec.Answered() {
 		refusal.Write(w)
 	}
 }

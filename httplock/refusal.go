@@ -89,20 +89,35 @@ func (r *Refusal) MarshalJSON() ([]byte, error) {
 	}{r.Type, r.Title, r.Status, r.Detail})
 }
 
-// RefusalOf returns the response that the middleware would give for an error of Acquire under ctx,
-// or of a KeyFunc. It is for handlers that use the core API. It logs outages and programming
+// RefusalOf returns the response that the middleware would give for err. It is for handlers that use
+// the core API or package sqllock, and ctx is the request's context. It logs outages and programming
 // errors.
+//
+// It knows the errors of core and of this package's key functions, and sqllock.ErrMismatch. Any other
+// error is a 500, so use [RefusalOfKey] for the error of a custom [KeyFunc].
 func RefusalOf(ctx context.Context, err error) *Refusal {
-	var v *admit.Rejection
-	if !errors.As(err, &v) {
-		v = new(admit.Guard).Refuse(ctx, err)
+	var rejection *admit.Rejection
+	if !errors.As(err, &rejection) {
+		rejection = new(admit.Guard).Refuse(ctx, err)
 	}
-	r := refusals[v.Reason]
-	r.RetryAfter, r.cause = v.RetryAfter, v.Err
-	if text := v.Text(); text != "" {
+
+	// A mismatch must not be stored as the response to its key, whatever WithSuccess says.
+	if rejection.Reason == admit.Mismatch {
+		admit.MarkRejected(ctx)
+	}
+
+	r := refusals[rejection.Reason]
+	r.RetryAfter, r.cause = rejection.RetryAfter, rejection.Err
+	if text := rejection.Text(); text != "" {
 		r.Detail = text
 	}
 	return &r
+}
+
+// RefusalOfKey returns the response that the middleware would give for any error of a [KeyFunc]. That
+// is 400, unless a key function of this package reports a more exact cause.
+func RefusalOfKey(ctx context.Context, err error) *Refusal {
+	return RefusalOf(ctx, new(admit.Guard).RefuseKey(ctx, err))
 }
 
 // refusals maps each reason to its HTTP response.

@@ -55,6 +55,15 @@ func admissionOf(ctx context.Context) *Admission {
 	return a
 }
 
+// RequestContext returns the context that the request had before the outermost admission that ctx
+// runs under, or ctx if there is none. It follows the client even if the handler is detached.
+func RequestContext(ctx context.Context) context.Context {
+	for a := admissionOf(ctx); a != nil; a = admissionOf(ctx) {
+		ctx = a.outer
+	}
+	return ctx
+}
+
 // Context returns the context for the handler. It ends with the leases. If no lock was needed and
 // the handler is not detached, it is the request's own context.
 func (a *Admission) Context() context.Context {

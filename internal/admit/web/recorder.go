@@ -5,144 +5,295 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net"
 	"net/http"
-	"sync/atomic"
+	"strconv"
+
+	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Recorder is the answer of a handler as it is written, on its way to the client. Nothing of it is changed or held back.
+const unknownLength = -1
+
+// Recorder records what a handler writes and passes it on to the client. It records the handler's
+// calls, not what the outer writer makes of them: that writer may have timed out or lost its client.
+//
+// Under a lock it delays one thing. A client that has a whole response may send its next request at
+// once, so the end of a response of known length is held back until the lock is released.
 type Recorder struct {
 	http.ResponseWriter
-	writer   http.ResponseWriter // see Writer
-	status   int                 // the final one; 0 while there is none
-	hijacked bool
-	refused  atomic.Bool // by a lock further in: no success, unless an error handler has answered with one
-	detached bool        // the handler does not hear that its client has gone
-	outer    *Recorder   // that of the lock around this one; nil: there is none
-	kept     *kept       // for those who ask again; nil when nobody is to have it
+	writer http.ResponseWriter // see Writer
+
+	implicitStatus *int  // see SetImplicitStatus
+	status         int   // the final status; 0 until there is one
+	length         int64 // the declared Content-Length, or unknownLength; set with status
+	size           int64 // bytes that the handler has written
+	forwarded      int64 // bytes that the outer writer has counted for them
+	sent           bool  // the handler has flushed or otherwise committed the header
+	hijacked       bool
+
+	isHead   bool
+	detached bool       // the handler is not told that its client has left
+	capture  *capture   // nil unless the response may be stored
+	holding  bool       // the lock is held, so the end of the response has to wait
+	tail     heldOutput // what is waiting
 }
 
-func (s *Settings) watch(w http.ResponseWriter, r *http.Request) *Recorder {
-	o := Watch(w)
-	o.outer, _ = r.Context().Value(recorderKey{}).(*Recorder)
-	o.detached = s.Detached || s.Replay > 0
-	if s.Replay > 0 {
-		o.kept = &kept{before: w.Header().Clone(), room: s.MaxReplay, head: r.Method == http.MethodHead}
+// heldOutput is the end of a response: its last byte, a flush, or both.
+type heldOutput struct {
+	last    [1]byte
+	hasLast bool
+	flush   bool
+}
+
+// newRecorder returns the Recorder for a handler that runs under ctx. The caller must call finish.
+func (s *Settings) newRecorder(ctx context.Context, w http.ResponseWriter, r *http.Request) *Recorder {
+	rec := Watch(w)
+	rec.isHead = r.Method == http.MethodHead
+	rec.detached = s.Detaches()
+	rec.holding = true
+	if s.Replay > 0 && s.MaxReplay > 0 {
+		rec.capture = newCapture(ctx, w.Header(), r, s.MaxReplay)
 	}
-	return o
+	return rec
 }
 
-// Status is the status of the answer: 200 when the handler has written nothing, for that is what the server then says.
-func (o *Recorder) Status() int {
-	if o.status == 0 {
+// Status returns the final status. If the handler has written nothing, that is the server's 200.
+func (rec *Recorder) Status() int {
+	if rec.status == 0 {
 		return http.StatusOK
 	}
-	return o.status
+	return rec.status
 }
 
-// Answered tells whether an answer was begun.
-func (o *Recorder) Answered() bool { return o.hijacked || o.status != 0 }
+// Size returns the number of body bytes that the handler has written.
+func (rec *Recorder) Size() int64 { return rec.size }
 
-// refuse tells the locks under which ctx runs that one within them refuses the request.
-func refuse(ctx context.Context) {
-	o, _ := ctx.Value(recorderKey{}).(*Recorder)
-	for ; o != nil; o = o.outer {
-		o.refused.Store(true)
+// Forwarded returns the sum of the counts that the outer writer has returned.
+func (rec *Recorder) Forwarded() int64 { return rec.forwarded }
+
+// Answered reports whether the handler has begun a response or hijacked the connection.
+func (rec *Recorder) Answered() bool { return rec.hijacked || rec.status != 0 }
+
+// SetImplicitStatus says where the framework keeps the status that a first write sends.
+func (rec *Recorder) SetImplicitStatus(status *int) { rec.implicitStatus = status }
+
+// Commit records that the framework has been told to send the header with status.
+func (rec *Recorder) Commit(status int) {
+	rec.Begin(status)
+	rec.sent = true
+}
+
+// MarkIncomplete records that the response was cut short, or that part of it bypassed rec. It will
+// not be stored.
+func (rec *Recorder) MarkIncomplete() { rec.capture = nil }
+
+// MarkErrorRendered records that the body was written after the handler's error occurred, so the
+// error did not cut it short.
+func (rec *Recorder) MarkErrorRendered() {
+	if rec.capture != nil {
+		rec.capture.errorRendered = true
 	}
 }
 
-// recorderKey is where a request's context has the Recorder of the innermost lock. The writer would not do, for others may wrap it.
-type recorderKey struct{}
-
-// Unfinished says that somebody further out writes the body of an answer that has none yet: so it cannot be kept.
-func (o *Recorder) Unfinished() {
-	if o.kept != nil && len(o.kept.body) == 0 {
-		o.kept = nil
+func (rec *Recorder) reply() admit.Reply {
+	switch {
+	case rec.status == 0:
+		return admit.NoReply
+	case is2xx(rec.status):
+		return admit.OKReply
+	default:
+		return admit.OtherReply
 	}
 }
 
-// answer is what is kept of a success; nil: it cannot be given again.
-func (o *Recorder) answer() []byte {
-	if o.kept == nil {
-		return nil
-	}
-	o.Begin(http.StatusOK)
-	return o.kept.bytes()
+// isUnderway reports whether the handler has done more than choose a status.
+func (rec *Recorder) isUnderway() bool {
+	return rec.status != 0 && (rec.sent || rec.size > 0 || rec.length > 0)
 }
 
-// Begin notes the status and the headers, when they are sent. An informational status is followed by another.
-func (o *Recorder) Begin(status int) {
-	if o.status != 0 || status < http.StatusOK && status != http.StatusSwitchingProtocols {
+// forbidsBody reports whether the status allows no body.
+func (rec *Recorder) forbidsBody() bool {
+	return rec.status == http.StatusNoContent || rec.status == http.StatusNotModified
+}
+
+// endsWithHeader reports whether the client has the whole response once it has the header.
+func (rec *Recorder) endsWithHeader() bool { return rec.isHead || rec.forbidsBody() || rec.length == 0 }
+
+// Begin records the status and the header, without sending them. It ignores informational statuses
+// and all but the first final one.
+func (rec *Recorder) Begin(status int) {
+	isInformational := status < http.StatusOK && status != http.StatusSwitchingProtocols
+	if rec.status != 0 || isInformational {
 		return
 	}
-	o.status = status
-	if o.kept != nil {
-		o.kept.begin(status, o.Header())
+
+	header := rec.Header()
+	rec.status, rec.length = status, declaredLength(header)
+	if rec.capture != nil {
+		rec.capture.begin(header)
 	}
 }
 
-// WriteHeader sends a status.
-func (o *Recorder) WriteHeader(status int) {
-	o.Begin(status)
-	o.ResponseWriter.WriteHeader(status)
+func (rec *Recorder) beginImplicitly() {
+	if rec.implicitStatus != nil && *rec.implicitStatus != 0 {
+		rec.Begin(*rec.implicitStatus)
+	}
+	rec.Begin(http.StatusOK)
 }
 
-func (o *Recorder) Write(b []byte) (int, error) {
-	o.Begin(http.StatusOK)
-	n, err := o.ResponseWriter.Write(b)
-	return o.wrote(b, n, err)
+func declaredLength(header http.Header) int64 {
+	if values := header["Content-Length"]; len(values) > 0 {
+		if length, err := strconv.ParseInt(values[0], 10, 64); err == nil && length >= 0 {
+			return length
+		}
+	}
+	return unknownLength
 }
 
-// wrote notes what a handler has written. A detached one hears of its own mistakes only, not of the client's end.
-func (o *Recorder) wrote(b []byte, n int, err error) (int, error) {
-	n = min(n, len(b)) // echo v4's Gzip counts what it has held back, too
-	if o.detached && err != nil && !errors.Is(err, http.ErrBodyNotAllowed) && !errors.Is(err, http.ErrContentLength) {
-		n, err = len(b), nil
+// WriteHeader implements [http.ResponseWriter].
+func (rec *Recorder) WriteHeader(status int) {
+	rec.NoteLateStatus(status)
+	rec.Begin(status)
+	rec.ResponseWriter.WriteHeader(status)
+}
+
+// NoteLateStatus records an attempt to set a status. An error status in the middle of a response,
+// as from http.Error, cannot be sent any more, but it shows that the handler gave up.
+func (rec *Recorder) NoteLateStatus(status int) {
+	if rec.status != 0 && status != rec.status && status >= http.StatusBadRequest {
+		rec.MarkIncomplete()
 	}
-	if o.kept != nil {
-		o.kept.write(b[:n])
+}
+
+// Write implements [http.ResponseWriter].
+func (rec *Recorder) Write(b []byte) (int, error) {
+	rec.beginImplicitly()
+	rec.sendLastByte() // the handler is writing more than it declared
+
+	rec.size += int64(len(b))
+	if rec.capture != nil && !rec.forbidsBody() {
+		rec.capture.write(b)
 	}
+
+	now := b
+	if rec.mayHoldLastByte() && len(b) > 0 && rec.size == rec.length {
+		now = b[:len(b)-1]
+		rec.tail.last[0], rec.tail.hasLast = b[len(now)], true
+		if len(now) == 0 {
+			return len(b), nil
+		}
+	}
+
+	n, err := rec.ResponseWriter.Write(now)
+	rec.forwarded += int64(n)
+
+	isHandlersFault := errors.Is(err, http.ErrBodyNotAllowed) || errors.Is(err, http.ErrContentLength)
+	if rec.detached && !isHandlersFault {
+		return len(b), nil
+	}
+	if err == nil && n >= len(now) { // echo v4's Gzip also counts what it had buffered
+		return len(b), nil
+	}
+	return min(n, len(now)), err
+}
+
+func (rec *Recorder) mayHoldLastByte() bool {
+	return rec.holding && rec.length > 0 && !rec.endsWithHeader()
+}
+
+// WriteString implements [io.StringWriter], without a copy where the outer writer needs none.
+func (rec *Recorder) WriteString(s string) (int, error) {
+	rec.beginImplicitly()
+	if rec.detached || rec.mayHoldLastByte() {
+		return rec.Write([]byte(s))
+	}
+
+	n, err := io.WriteString(rec.ResponseWriter, s)
+	rec.size += int64(len(s))
+	rec.forwarded += int64(n)
 	return n, err
 }
 
-// WriteString saves a copy where the writer within does.
-func (o *Recorder) WriteString(s string) (int, error) {
-	if o.detached {
-		return o.Write([]byte(s))
+// ReadFrom implements [io.ReaderFrom], so that the server can still use sendfile.
+func (rec *Recorder) ReadFrom(source io.Reader) (int64, error) {
+	w, ok := rec.ResponseWriter.(io.ReaderFrom)
+	if !ok || rec.detached {
+		return io.Copy(struct{ io.Writer }{rec}, source)
 	}
-	o.Begin(http.StatusOK)
-	return io.WriteString(o.ResponseWriter, s)
+
+	rec.beginImplicitly()
+	if !rec.mayHoldLastByte() {
+		n, err := w.ReadFrom(source)
+		rec.size, rec.forwarded = rec.size+n, rec.forwarded+n
+		return n, err
+	}
+
+	// All but the last byte take the fast path. sendfile looks through only one LimitedReader.
+	rest, ok := source.(*io.LimitedReader)
+	if !ok {
+		rest = &io.LimitedReader{R: source, N: math.MaxInt64}
+	}
+	n, err := w.ReadFrom(&io.LimitedReader{R: rest.R, N: min(rest.N, rec.length-rec.size-1)})
+	rec.size, rec.forwarded = rec.size+n, rec.forwarded+n
+	rest.N -= n
+	if err != nil {
+		return n, err
+	}
+
+	last, err := io.Copy(struct{ io.Writer }{rec}, rest)
+	return n + last, err
 }
 
-// ReadFrom lets the server send a file by the kernel's means, where the writer within does.
-func (o *Recorder) ReadFrom(source io.Reader) (int64, error) {
-	if w, ok := o.ResponseWriter.(io.ReaderFrom); ok && !o.detached {
-		o.Begin(http.StatusOK)
-		return w.ReadFrom(source)
-	}
-	return io.Copy(struct{ io.Writer }{o}, source)
-}
-
-// FlushError is what http.ResponseController looks for first: it finds a power also in what w wraps.
-func (o *Recorder) FlushError() error {
-	if !can[http.Flusher](o.ResponseWriter) && !can[interface{ FlushError() error }](o.ResponseWriter) {
+// FlushError flushes the response. [http.ResponseController] prefers it to Flush.
+func (rec *Recorder) FlushError() error {
+	if !supports[http.Flusher](rec.ResponseWriter) && !supports[interface{ FlushError() error }](rec.ResponseWriter) {
 		return http.ErrNotSupported
 	}
-	o.Begin(http.StatusOK)
-	if o.kept != nil {
-		o.kept.settleType()
+
+	rec.beginImplicitly()
+	rec.sent = true
+	if rec.capture != nil {
+		rec.capture.flush()
 	}
-	err := http.NewResponseController(o.ResponseWriter).Flush()
-	if o.detached && !errors.Is(err, http.ErrNotSupported) {
+
+	if rec.holding && rec.endsWithHeader() {
+		rec.tail.flush = true
+		return nil
+	}
+	rec.tail.flush = rec.tail.hasLast
+
+	err := http.NewResponseController(rec.ResponseWriter).Flush()
+	if rec.detached && !errors.Is(err, http.ErrNotSupported) {
 		return nil
 	}
 	return err
 }
 
-func (o *Recorder) hijack() (net.Conn, *bufio.ReadWriter, error) {
-	conn, rw, err := http.NewResponseController(o.ResponseWriter).Hijack()
+func (rec *Recorder) hijack() (net.Conn, *bufio.ReadWriter, error) {
+	rec.finish()
+
+	conn, rw, err := http.NewResponseController(rec.ResponseWriter).Hijack()
 	if err == nil {
-		o.hijacked = true
+		rec.hijacked = true
 	}
 	return conn, rw, err
+}
+
+// finish sends what was held back. From then on rec holds nothing back.
+func (rec *Recorder) finish() {
+	rec.holding = false
+	rec.sendLastByte()
+	if rec.tail.flush {
+		rec.tail.flush = false
+		_ = http.NewResponseController(rec.ResponseWriter).Flush() // the client may have left
+	}
+}
+
+func (rec *Recorder) sendLastByte() {
+	if rec.tail.hasLast {
+		rec.tail.hasLast = false
+		n, _ := rec.ResponseWriter.Write(rec.tail.last[:]) // the client may have left
+		rec.forwarded += int64(n)
+	}
 }

@@ -6,54 +6,57 @@ import (
 	"net/http"
 )
 
-// Handlers find out by type assertion what a writer can do. A watched writer can flush and be hijacked exactly where
-// the one within can, since handlers and websocket libraries choose another way without. What is left they can have in
-// any case: a push may be refused by its contract, ReadFrom falls back to copying, and a channel may never tell.
+// Handlers find a writer's optional interfaces by type assertion. A recording writer is a Flusher or
+// a Hijacker exactly when the outer writer is, because handlers and websocket libraries take another
+// path without them. It always has the other interfaces: Push may refuse, ReadFrom falls back to
+// copying, and CloseNotify may never fire.
 
-// Watch returns a Recorder on its way to w.
+// Watch returns a Recorder that writes to w.
 func Watch(w http.ResponseWriter) *Recorder {
 	_, flushes := w.(http.Flusher)
-	hijacks := can[http.Hijacker](w)
-	var o *Recorder
+	hijacks := supports[http.Hijacker](w)
+
+	var rec *Recorder
 	switch {
 	case flushes && hijacks:
-		p := new(flushesAndHijacks)
-		o, p.writer = &p.Recorder, p
+		p := new(flushHijacker)
+		rec, p.writer = &p.Recorder, p
 	case flushes:
 		p := new(flusher)
-		o, p.writer = &p.Recorder, p
+		rec, p.writer = &p.Recorder, p
 	case hijacks:
 		p := new(hijacker)
-		o, p.writer = &p.Recorder, p
+		rec, p.writer = &p.Recorder, p
 	default:
-		o = new(Recorder)
-		o.writer = o
+		rec = new(Recorder)
+		rec.writer = rec
 	}
-	o.ResponseWriter = w
-	return o
+
+	rec.ResponseWriter = w
+	return rec
 }
 
-// can tells whether w has a power, or a writer that it wraps: http.ResponseController would find it there, past the Recorder.
-func can[Power any](w http.ResponseWriter) bool {
-	_, ok := find[Power](w)
-	return ok
-}
-
-func find[Power any](w http.ResponseWriter) (power Power, ok bool) {
-	for {
-		if power, ok = w.(Power); ok {
-			return power, true
+// supports reports whether w or a writer that it wraps implements I. [http.ResponseController] would
+// find it there and bypass the Recorder.
+func supports[I any](w http.ResponseWriter) bool {
+	for ; w != nil; w = unwrap(w) {
+		if _, ok := w.(I); ok {
+			return true
 		}
-		wrapper, wraps := w.(interface{ Unwrap() http.ResponseWriter })
-		if !wraps {
-			return power, false
-		}
-		w = wrapper.Unwrap()
 	}
+	return false
 }
 
-// Writer is the one to hand on. It keeps the powers of the one within.
-func (o *Recorder) Writer() http.ResponseWriter { return o.writer }
+// unwrap returns the writer that w wraps, or nil.
+func unwrap(w http.ResponseWriter) http.ResponseWriter {
+	if wrapper, ok := w.(interface{ Unwrap() http.ResponseWriter }); ok {
+		return wrapper.Unwrap()
+	}
+	return nil
+}
+
+// Writer returns the writer for the handler, which has the outer writer's optional interfaces.
+func (rec *Recorder) Writer() http.ResponseWriter { return rec.writer }
 
 type flusher struct{ Recorder }
 
@@ -63,25 +66,25 @@ type hijacker struct{ Recorder }
 
 func (p *hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) { return p.hijack() }
 
-type flushesAndHijacks struct{ flusher }
+type flushHijacker struct{ flusher }
 
-func (p *flushesAndHijacks) Hijack() (net.Conn, *bufio.ReadWriter, error) { return p.hijack() }
+func (p *flushHijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) { return p.hijack() }
 
-// Push says http.ErrNotSupported where the writer within cannot.
-func (o *Recorder) Push(target string, opts *http.PushOptions) error {
-	if p, ok := o.ResponseWriter.(http.Pusher); ok {
+// Push implements [http.Pusher]. It returns http.ErrNotSupported if the outer writer cannot push.
+func (rec *Recorder) Push(target string, opts *http.PushOptions) error {
+	if p, ok := rec.ResponseWriter.(http.Pusher); ok {
 		return p.Push(target, opts)
 	}
 	return http.ErrNotSupported
 }
 
-// CloseNotify is http.CloseNotifier's: deprecated, and in use all the same, by gin's Stream for one.
-func (o *Recorder) CloseNotify() <-chan bool {
-	if n, ok := o.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok && !o.detached {
+// CloseNotify implements the deprecated http.CloseNotifier, which gin's Stream still uses.
+func (rec *Recorder) CloseNotify() <-chan bool {
+	if n, ok := rec.ResponseWriter.(interface{ CloseNotify() <-chan bool }); ok && !rec.detached {
 		return n.CloseNotify()
 	}
 	return make(chan bool)
 }
 
-// Unwrap is for http.ResponseController, which finds deadlines and full duplex through it.
-func (o *Recorder) Unwrap() http.ResponseWriter { return o.ResponseWriter }
+// Unwrap lets [http.ResponseController] reach the connection's deadlines and full duplex.
+func (rec *Recorder) Unwrap() http.ResponseWriter { return rec.ResponseWriter }

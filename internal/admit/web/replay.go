@@ -1,10 +1,6 @@
 package web
 
 import (
-	"bytes"
-	"context"
-	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -13,109 +9,72 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// kept is an answer for those who ask again. It is stored as a person can read it:
-//
-//	HTTP 201
-//	Content-Type: application/json
-//
-//	{"order":"42"}
-type kept struct {
-	before http.Header // what stood there before the handler belongs to a request, and not to its answer
-	room   int         // for the body; 0: the answer is not kept
-	head   bool        // asked for by HEAD, which has a body's length and no body
-	status int
-	header http.Header // nil values: the handler has taken the header away
-	body   []byte
-	typed  bool // the answer has its Content-Type, or will have none
-}
-
-// notKept are the headers of one connection, of one client, or of one moment.
-var notKept = []string{"Connection", "Date", "Keep-Alive", "Proxy-Authenticate", "Proxy-Connection", "Set-Cookie", "Te",
-	"Trailer", "Transfer-Encoding", "Upgrade"}
-
-// begin notes what is sent before the body.
-func (k *kept) begin(status int, header http.Header) {
-	k.status, k.header = status, http.Header{}
-	for name, values := range header {
-		old, known := k.before[name]
-		if (!known || !slices.Equal(values, old)) && !slices.Contains(notKept, name) {
-			k.header[name] = slices.Clone(values)
-		}
-	}
-	for name := range k.before {
-		if _, ok := header[name]; !ok {
-			k.header[name] = nil
-		}
-	}
-	_, k.typed = header["Content-Type"]
-	k.typed = k.typed || header.Get("Content-Encoding") != ""
-}
-
-func (k *kept) write(b []byte) {
-	if len(k.body)+len(b) > k.room {
-		k.room, k.body = 0, nil
-		return
-	}
-	k.body = append(k.body, b...)
-}
-
-// settleType gives the answer the type that net/http finds when a handler has set none: by what is written until it is sent.
-func (k *kept) settleType() {
-	if k.typed {
-		return
-	}
-	k.typed, k.header["Content-Type"] = true, nil
-	if len(k.body) > 0 {
-		k.header.Set("Content-Type", http.DetectContentType(k.body))
-	}
-}
-
-// bytes is what is stored; nil: nothing.
-func (k *kept) bytes() []byte {
-	if k.room == 0 {
-		return nil
-	}
-	if length := k.header.Get("Content-Length"); length != "" && length != strconv.Itoa(len(k.body)) && !k.head {
-		return nil // it has broken off, and would do so each time
-	}
-	if len(k.body) > 0 {
-		k.settleType()
-	}
-	var b bytes.Buffer
-	fmt.Fprintf(&b, "HTTP %d\r\n", k.status)
-	_ = k.header.Write(&b) // to memory
-	for name, values := range k.header {
-		if len(values) == 0 {
-			b.WriteString(name + "\r\n")
-		}
-	}
-	b.WriteString("\r\n")
-	b.Write(k.body)
-	return b.Bytes()
-}
-
-// Replay answers a repetition as the first request was answered. It returns false, and writes nothing, where no such answer is
-// kept: then the request is refused.
-func Replay(ctx context.Context, w http.ResponseWriter, v *admit.Rejection) bool {
-	head, body, _ := bytes.Cut(v.Stored, []byte("\r\n\r\n"))
-	lines := strings.Split(string(head), "\r\n")
-	status := 0
-	if n, _ := fmt.Sscanf(lines[0], "HTTP %d", &status); n == 0 {
-		refuse(ctx)
+// Replay writes the stored response of a rejection to w. It reports false and writes nothing if
+// there is none that r can use. The adapter then responds with the rejection, and outer locks do not
+// count that response as a success.
+func Replay(w http.ResponseWriter, r *http.Request, rejection *admit.Rejection) bool {
+	stored, ok := parseStored(rejection.Stored)
+	if !ok || !stored.isDecodableBy(r) {
+		admit.MarkRejected(r.Context())
 		return false
 	}
-	header := http.Header{"Idempotency-Replayed": {"true"}}
-	for _, line := range lines[1:] {
-		if name, value, set := strings.Cut(line, ": "); set {
-			header[name] = append(header[name], value)
-		} else {
-			header[name] = nil
+
+	header := w.Header()
+	for name, values := range stored.header {
+		if stored.inherited[name] > 0 {
+			values = slices.Concat(header[name], stored.ownValues(name))
 		}
+		header[name] = values
 	}
-	maps.Copy(w.Header(), header)
-	w.WriteHeader(status)
-	if len(body) > 0 {
-		_, _ = w.Write(body) // a client that does not read its answer is no concern of ours
+	header.Set("Idempotency-Replayed", "true")
+
+	w.WriteHeader(stored.status)
+	if len(stored.body) > 0 {
+		_, _ = w.Write(stored.body) // the client may have left
 	}
 	return true
+}
+
+// isDecodableBy reports whether the client of r accepts the encoding of the stored body.
+func (s *storedResponse) isDecodableBy(r *http.Request) bool {
+	if !s.isEncoded() {
+		return true
+	}
+
+	// Without the header a client formally accepts anything, but in practice decodes nothing. It gets
+	// the body only if the first request got it without asking too.
+	accepted, hasHeader := r.Header["Accept-Encoding"]
+	if !hasHeader {
+		return !s.negotiated
+	}
+
+	for coding := range strings.SplitSeq(strings.Join(s.ownValues("Content-Encoding"), ","), ",") {
+		if !acceptsCoding(accepted, strings.TrimSpace(coding)) {
+			return false
+		}
+	}
+	return true
+}
+
+// acceptsCoding reports whether the values of an Accept-Encoding header allow coding
+// (RFC 9110, section 12.5.3).
+func acceptsCoding(acceptEncoding []string, coding string) bool {
+	if coding == "" || strings.EqualFold(coding, "identity") {
+		return true
+	}
+
+	byWildcard := false
+	for item := range strings.SplitSeq(strings.ToLower(strings.Join(acceptEncoding, ",")), ",") {
+		name, parameter, _ := strings.Cut(item, ";")
+		weight, err := strconv.ParseFloat(strings.TrimPrefix(strings.TrimSpace(parameter), "q="), 64)
+		isAllowed := err != nil || weight > 0
+
+		switch strings.TrimSpace(name) {
+		case strings.ToLower(coding):
+			return isAllowed
+		case "*":
+			byWildcard = isAllowed
+		}
+	}
+	return byWildcard
 }

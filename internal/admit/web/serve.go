@@ -1,139 +1,138 @@
 package web
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"path"
-	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
+
+const defaultMaxReplay = 64 << 10
+
+// errPanicked stands for the error of a handler that did not return.
+var errPanicked = errors.New("latchkit: the handler panicked")
 
 // Settings are what the options of every HTTP adapter set.
 type Settings struct {
 	admit.Guard
 	ReadSettings
-	// MaxReplay is how large a body may be that is kept for those who ask again. 0: no answer is kept.
+	// MaxReplay is the largest body that is stored for replay. With 0 no response is stored.
 	MaxReplay int
 }
 
-// Defaults are the settings before any option.
-func Defaults() Settings { return Settings{ReadSettings: defaultReadSettings(), MaxReplay: 64 << 10} }
+// Defaults returns the settings before any option is applied.
+func Defaults() Settings {
+	return Settings{ReadSettings: defaultReadSettings(), MaxReplay: defaultMaxReplay}
+}
 
-// RequireSubmission wants no answers to be kept under the name of a resource: the second thing that a client does to an order
-// would get the answer to the first.
+// RequireSubmission panics if responses would be stored under the name of a resource. A client's
+// second request about an order would then get the response to its first.
 func (s *Settings) RequireSubmission(pkg, param string) {
 	if s.Replay > 0 {
-		panic(fmt.Sprintf(`latchkit: %[1]s.ByParam(%[2]q, WithReplay(…)): an answer belongs to one submission, and not to the %[2]s.
-Take two middlewares, the submission outside:
+		panic(fmt.Sprintf(`latchkit: %[1]s.ByParam(%[2]q, WithReplay(…)): a response belongs to one submission, not to the %[2]s.
+Use two middlewares, with the submission first:
 	%[1]s.By(%[1]s.Join(user, %[1]s.Header("Idempotency-Key")), %[1]s.WithReplay(24*time.Hour))
 	%[1]s.ByParam(%[2]q)`, pkg, param))
 	}
 }
 
-// Exchange is a request in its framework: all that an adapter has to say of it.
+// Exchange is one request in its framework. An adapter implements it and decides nothing itself.
 type Exchange interface {
 	RequestReader
-	// Route is the method and the pattern by which the request was found; empty outside of a router.
+
+	// Route returns the method and pattern that the request matched, or "" outside a router.
 	Route() string
-	// Handle runs the handler on r, with what it writes going through o. It returns what went wrong in the words of the
-	// framework, and whether the request has succeeded all the same. Afterwards the framework's request is the outer one again.
-	Handle(o *Recorder, r *http.Request) (success bool, err error)
+
+	// Attach makes r the framework's request, and sends what the handler writes through rec.
+	Attach(rec *Recorder, r *http.Request)
+	// Run runs the handler and returns the error that it ended with.
+	Run() error
+	// Accepts returns the result of the user's WithSuccess. ok is false if there is none.
+	Accepts(err error) (accepted, ok bool)
+	// Render writes the response for an accepted error, if the framework allows that here.
+	Render(err error)
+	// Detach undoes Attach. It is also called after a panic.
+	Detach()
 }
 
-// Serve runs the handler of x under the lock. A Rejection is what is still to be answered: see Replay and httplock.RefusalOf.
+// Serve runs the handler of x under the lock. If it returns a Rejection, the adapter still has to
+// respond; see [Replay] and httplock.RefusalOf.
 func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *admit.Rejection {
-	route := x.Route()
-	request, release, err := s.readRequest(w, r, x)
-	defer release()
+	// Read the route first: after a slow body a pooled context may serve another request.
+	var route string
+	if s.PerRoute || s.HasCooldown() {
+		route = x.Route()
+	}
+
+	request, releaseBody, err := s.readRequest(w, r, x)
+	defer releaseBody()
 	if err == nil && request.Key != "" {
 		request.Operation, err = s.operation(r, route)
 	}
 	if err != nil {
 		return s.RefuseKey(r.Context(), err)
 	}
+
 	admission, rejection := s.Enter(r.Context(), request)
 	if rejection != nil {
 		return rejection
 	}
-	o := s.watch(w, r)
-	success := false // a panic leaves it so, and passes
-	defer func() { admission.Leave(success, o.answer()) }()
-	inner, done := under(admission.Context(), o, r)
-	defer done()
-	success, err = x.Handle(o, inner)
-	if !o.Answered() {
-		if ended := admission.Context().Err(); ended != nil && (err == nil || errors.Is(err, ended)) { // the handler has broken off
-			success, err = false, ended
+
+	rec := s.newRecorder(admission.Context(), w, r)
+	defer rec.finish() // after Release, so that the client's next request finds the key released
+	defer admission.Release()
+
+	inner := r
+	if ctx := admission.Context(); ctx != r.Context() {
+		var done func()
+		inner = r.WithContext(ctx)
+		inner.Body, done = limitReadRate(w, r)
+		defer done()
+	}
+
+	x.Attach(rec, inner)
+	defer x.Detach()
+
+	// A panic passes through. It is a failure, unless a response was already on its way.
+	returned := false
+	defer func() {
+		if !returned && rec.isUnderway() {
+			conclude(admission, rec, x, errPanicked)
 		}
-		if !o.refused.Load() { // else nothing has run under this lock
-			rejection = admission.Conclude(admit.Report{Err: err})
-		}
-	}
-	success = success && rejection == nil && !o.hijacked && (!o.refused.Load() || Succeeded(o.status))
-	return rejection
+	}()
+
+	err = x.Run()
+	returned = true
+	return conclude(admission, rec, x, err)
 }
 
-// operation returns the request's operation where the settings need one.
-func (s *Settings) operation(r *http.Request, route string) (string, error) {
-	switch {
-	case s.PerRoute && route == "":
-		return "", admit.NotDeclared("a route")
-	case s.PerRoute:
-		return route, nil
-	case s.HasCooldown():
-		return operation(r, route), nil
+// conclude reports to the admission what the handler did.
+func conclude(admission *admit.Admission, rec *Recorder, x Exchange, err error) *admit.Rejection {
+	if rec.hijacked {
+		return nil // a connection is not a response, so it is never a success
 	}
-	return "", nil
+
+	accepted, ok := x.Accepts(err)
+	if !ok {
+		// An error does not undo a success that the client may already have seen.
+		accepted = isSuccessStatus(rec.Status()) && (err == nil || rec.isUnderway())
+	}
+
+	report := admit.Report{Reply: rec.reply(), Err: err, Accepted: accepted}
+	needsResponse := accepted && err != nil && !rec.Answered()
+	if needsResponse && admission.CanSucceed(report) {
+		x.Render(err)
+		rec.MarkErrorRendered()
+		report.Reply = rec.reply()
+	}
+
+	report.Encode = func() []byte { return rec.encode(err) }
+	return admission.Conclude(report)
 }
 
-// operation is what a request does, to be remembered. Outside of a router, or with another one further in, only the path tells.
-// A lock by PerRoute does without it: by another method or path a client could run one handler twice at once.
-func operation(r *http.Request, route string) string {
-	netHTTP := route == r.Pattern
-	switch {
-	case route == "":
-		route = r.Method + " " + r.URL.Path
-	case isSubtree(route):
-		route += " " + r.Method + " " + r.URL.Path
-	case !strings.Contains(route, " "): // chi does not say the method, and a handler may look at it by itself
-		route = r.Method + " " + route
-	}
-	// Behind http.StripPrefix two services have the same patterns and paths. In gin and echo what the pattern further out does not
-	// have was no prefix: the path was rewritten.
-	prefix, found := strings.CutSuffix(sentPath(r), r.URL.Path)
-	if !found {
-		return route
-	}
-	prefix = strings.TrimSuffix(path.Clean("/"+prefix), "/") // a client may send as many slashes as it likes
-	mount := strings.TrimSuffix(r.Pattern[max(0, strings.IndexByte(r.Pattern, '/')):], "/")
-	for !netHTTP && !strings.HasPrefix(mount, prefix) { // cut prefix down to what mount begins with as well
-		prefix = prefix[:len(prefix)-1]
-	}
-	return strings.TrimSuffix(prefix, "/") + route
-}
+// isSuccessStatus reports whether a final status is a success by default. 303 is the response to a
+// form that was processed; other redirects say that the request was not.
+func isSuccessStatus(status int) bool { return is2xx(status) || status == http.StatusSeeOther }
 
-// isSubtree tells whether a pattern stands for all paths below it. A slash at the end says so to http.ServeMux, but not to gin
-// and echo, whose parameters have a colon.
-func isSubtree(route string) bool {
-	return strings.Contains(route, "/*") || strings.HasSuffix(route, "*") || strings.HasSuffix(route, "...}") ||
-		strings.HasSuffix(route, "/") && !strings.Contains(route, "/:")
-}
-
-// Succeeded tells whether a final status means success: 2xx.
-func Succeeded(status int) bool {
-	return status >= http.StatusOK && status < http.StatusMultipleChoices
-}
-
-// under returns the request for the handler, with the context of its locks. The caller must call
-// done when the handler has returned.
-func under(ctx context.Context, o *Recorder, r *http.Request) (inner *http.Request, done func()) {
-	if ctx == r.Context() {
-		return r, func() {} // no lock was needed
-	}
-	inner = r.WithContext(context.WithValue(ctx, recorderKey{}, o))
-	inner.Body, done = limitReadRate(o.ResponseWriter, r)
-	return inner, done
-}
+func is2xx(status int) bool { return status/100 == 2 }

@@ -1,0 +1,68 @@
+package echolock
+
+import (
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/latchkit/latchkit/internal/admit/web"
+)
+
+// exchange implements [web.Exchange].
+type exchange struct {
+	*middleware
+	c           echo.Context
+	next        echo.HandlerFunc
+	outer       *http.Request
+	response    *echo.Response
+	outerWriter http.ResponseWriter
+	rec         *web.Recorder
+	err         error // the handler's
+}
+
+func (x *exchange) Route() string {
+	if x.c.Path() == "" {
+		return ""
+	}
+	return x.outer.Method + " " + x.c.Path()
+}
+
+func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
+	x.rec = rec
+	x.c.SetRequest(r)
+	x.response.Writer = rec.Writer()
+}
+
+func (x *exchange) Run() error {
+	x.err = x.next(x.c)
+
+	// c.JSON sets the status even after the response has begun, though it is no longer sent.
+	if !x.isRecycled() {
+		x.rec.NoteLateStatus(x.response.Status)
+	}
+	return x.err
+}
+
+func (x *exchange) Accepts(err error) (accepted, ok bool) {
+	if x.isSuccess == nil || x.isRecycled() {
+		return false, false
+	}
+	return x.isSuccess(x.c, err), true
+}
+
+func (x *exchange) Render(err error) { x.c.Error(err) }
+
+func (x *exchange) Detach() {
+	if x.isRecycled() {
+		return
+	}
+	web.CopyBack(x.outer, x.c.Request())
+	x.c.SetRequest(x.outer)
+	x.response.Writer = x.outerWriter
+}
+
+// isRecycled reports whether a timeout middleware has let echo reuse the context.
+func (x *exchange) isRecycled() bool {
+	return web.HasTimedOutWithin("github.com/labstack/echo", x.outerWriter, x.outer) ||
+		web.IsRecycled(x.outer, x.c.Request)
+}
