@@ -10,19 +10,18 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// DebugHandler shows what locks does in this process: the leases held, which keys are waited for, the last losses, and
-// the breakers of a fallback. It asks neither Redis nor any other process.
+// DebugHandler returns a handler that shows the state of locks in this process: held leases, waiters,
+// recent losses and the circuit breakers of a fallback. It calls neither Redis nor other processes.
 //
 //	mux.Handle("GET /debug/locks", admin(httplock.DebugHandler(locks)))
 //
-// A browser gets a page that stays current by itself, or a table to be refreshed where there is no JavaScript, of up to 500
-// rows each. A request that accepts application/json and not HTML gets all of it as JSON, with durations in seconds.
-// "?q=order" leaves only what has the word in its key, its label, or the trace id of its request, which is there with
-// otellock.WithHolderLink.
+// A browser gets a page that refreshes itself, with up to 500 rows per table. It also works without
+// JavaScript. A request that accepts application/json and not HTML gets all rows as JSON, with
+// durations in seconds. "?q=order" filters by key, label or trace ID (see otellock.WithHolderLink).
 //
-// It does not ask who is there: mount it behind what does, for keys are often personal data (WithDebugKeys can redact
-// them) and labels name machines. It shows no owner, changes nothing, and may be used concurrently. It panics when locks
-// is nil.
+// The handler does no authentication, so mount it behind yours: keys are often personal data (see
+// [WithDebugKeys]) and labels name machines. It shows no owner tokens, changes nothing, and is safe
+// for concurrent use. DebugHandler panics if locks is nil.
 func DebugHandler(locks *core.Locks, opts ...DebugOption) http.Handler {
 	admit.RequireFunc("httplock.DebugHandler", locks)
 	h := &debugHandler{locks: locks, show: func(key string) string { return key }}
@@ -32,10 +31,10 @@ func DebugHandler(locks *core.Locks, opts ...DebugOption) http.Handler {
 	return h
 }
 
-// DebugOption sets what a DebugHandler shows.
+// DebugOption configures a [DebugHandler].
 type DebugOption func(*debugHandler)
 
-// WithDebugKeys shows what show makes of each key instead of the key: shortened, say, or hashed.
+// WithDebugKeys displays show(key) instead of each key, for example to redact or hash it.
 func WithDebugKeys(show func(key string) string) DebugOption {
 	admit.RequireFunc("WithDebugKeys", show)
 	return func(h *debugHandler) { h.show = show }
@@ -52,12 +51,14 @@ func (h *debugHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("Vary", "Accept")
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Referrer-Policy", "no-referrer")
+
 	if r.Method != http.MethodGet && r.Method != http.MethodHead {
 		header.Set("Allow", "GET, HEAD")
-		http.Error(w, "GET or HEAD", http.StatusMethodNotAllowed)
+		http.Error(w, "only GET and HEAD are allowed", http.StatusMethodNotAllowed)
 		return
 	}
-	view := h.look(r.URL.Query().Get("q"))
+
+	view := h.snapshot(r.URL.Query().Get("q"))
 	var err error
 	if wantsJSON(r) {
 		header.Set("Content-Type", "application/json")
@@ -68,11 +69,11 @@ func (h *debugHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		err = debugPage().Execute(w, view)
 	}
 	if err != nil && r.Context().Err() == nil {
-		slog.DebugContext(r.Context(), "latchkit: the page of locks was not sent", "error", err)
+		slog.DebugContext(r.Context(), "latchkit: the debug page could not be sent", "error", err)
 	}
 }
 
-// wantsJSON tells whether r names JSON, and not HTML, which is a browser's.
+// wantsJSON reports whether r accepts JSON and, unlike a browser, not HTML.
 func wantsJSON(r *http.Request) bool {
 	accept := strings.ToLower(strings.Join(r.Header.Values("Accept"), ","))
 	return strings.Contains(accept, "application/json") && !strings.Contains(accept, "text/html")

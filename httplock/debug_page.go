@@ -22,18 +22,18 @@ var (
 )
 
 const (
-	// maxRows is how many rows of a table the page has; JSON has them all.
+	// maxRows limits each table on the page. JSON has all rows.
 	maxRows = 500
-	// longestText is how many bytes of a key or a label the page shows.
-	longestText = 512
+	// maxTextBytes limits labels and other text on the page.
+	maxTextBytes = 512
 )
 
-// debugPage is parsed when it is first wanted: a program that shows no page does not carry html/template.
+// debugPage is parsed on first use, so the linker can drop html/template from programs without it.
 var debugPage = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("page").Funcs(template.FuncMap{
 		"style":  func() template.CSS { return template.CSS(debugStyle) },
 		"script": func() template.JS { return template.JS(debugScript) },
-		"text":   func(s string) string { return plain.Text(s, longestText) },
+		"text":   func(s string) string { return plain.Text(s, maxTextBytes) },
 		"span":   func(s seconds) string { return plain.Duration(time.Duration(s)) },
 		"clock":  func(t time.Time) string { return t.UTC().Format("15:04:05") },
 		"day":    func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05") },
@@ -43,8 +43,8 @@ var debugPage = sync.OnceValue(func() *template.Template {
 	}).Parse(debugHTML))
 })
 
-// debugPolicy allows the page its own style and script, and to ask for itself again. Nothing that a key could smuggle in
-// would run, nor be fetched.
+// debugPolicy is a Content-Security-Policy that allows only the page's own style, script and
+// refresh requests, so that markup injected through a key could neither run nor load anything.
 var debugPolicy = sync.OnceValue(func() string {
 	return strings.Join([]string{
 		"default-src 'none'", "style-src " + sourceHash(debugStyle), "script-src " + sourceHash(debugScript),

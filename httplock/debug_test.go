@@ -17,7 +17,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
-// page asks a DebugHandler as a client that accepts the given type.
+// page requests a DebugHandler as a client that accepts the given type.
 func page(t *testing.T, h http.Handler, target, accept string) *httptest.ResponseRecorder {
 	t.Helper()
 	r := httptest.NewRequest(http.MethodGet, target, nil)
@@ -30,8 +30,8 @@ func page(t *testing.T, h http.Handler, target, accept string) *httptest.Respons
 	return w
 }
 
-// waitsWith is the trace of the i-th who waits.
-func waitsWith(i int) string { return tracetest.TraceID[i:] + tracetest.TraceID[:i] }
+// waiterTrace is the trace of the i-th waiter.
+func waiterTrace(i int) string { return tracetest.TraceID[i:] + tracetest.TraceID[:i] }
 
 const browser = "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"
 
@@ -62,7 +62,7 @@ func taken(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *co
 func wait(t *testing.T, locks *core.Locks, key string, n int) {
 	t.Helper()
 	for i := 1; i <= n; i++ {
-		note := tracetest.Note("00-" + waitsWith(i) + "-00f067aa0ba902b7-01")
+		note := tracetest.Note("00-" + waiterTrace(i) + "-00f067aa0ba902b7-01")
 		go locks.Acquire(t.Context(), key, core.WithWait(core.Forever), core.WithTracer(note))
 	}
 	for deadline := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
@@ -77,18 +77,18 @@ func wait(t *testing.T, locks *core.Locks, key string, n int) {
 	}
 }
 
-// away is a Backend with breakers.
-type away struct {
+// withBreakers is a Backend with breakers.
+type withBreakers struct {
 	core.Backend
 	driver.Inspector
 }
 
-func newAway() core.Backend {
+func newWithBreakers() core.Backend {
 	b := core.Local()
-	return away{b, b.(driver.Inspector)}
+	return withBreakers{b, b.(driver.Inspector)}
 }
 
-func (away) Report(tell func(event any)) {
+func (withBreakers) Report(tell func(event any)) {
 	tell(driver.BreakerEvent{Node: "b:1", To: "open", At: time.Now().Add(-time.Minute), Err: errors.New("dial <b>: refused")})
 	tell(driver.BreakerEvent{Node: "a:1", To: "closed"})
 }
@@ -126,7 +126,7 @@ type debugJSON struct {
 	}
 }
 
-func askJSON(t *testing.T, h http.Handler, target string) (all debugJSON) {
+func getJSON(t *testing.T, h http.Handler, target string) (all debugJSON) {
 	t.Helper()
 	w := page(t, h, target, "application/json")
 	if got := w.Header().Get("Content-Type"); got != "application/json" {
@@ -155,7 +155,7 @@ func TestDebugJSON(t *testing.T) {
 	}
 
 	h := httplock.DebugHandler(locks)
-	all := askJSON(t, h, "/")
+	all := getJSON(t, h, "/")
 	if len(all.Leases) != 2 || len(all.Waiting) != 1 || len(all.Losses) != 1 || len(all.Breakers) != 0 {
 		t.Fatalf("%+v", all)
 	}
@@ -173,25 +173,25 @@ func TestDebugJSON(t *testing.T) {
 	if l := all.Losses[0]; l.Key != "gone" || l.Reason != "forced" || l.At.IsZero() || l.Label != "web-1" || l.Request != tracetest.TraceID {
 		t.Errorf("%+v", l)
 	}
-	if all = askJSON(t, h, "/?q=night"); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Waiting)+len(all.Losses) != 0 {
+	if all = getJSON(t, h, "/?q=night"); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Waiting)+len(all.Losses) != 0 {
 		t.Errorf("filtered: %+v", all)
 	}
-	if all = askJSON(t, h, "/?q="+tracetest.TraceID); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Losses) != 1 {
+	if all = getJSON(t, h, "/?q="+tracetest.TraceID); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Losses) != 1 {
 		t.Errorf("what the request has: %+v", all)
 	}
-	if all = askJSON(t, h, "/?q="+waitsWith(1)); len(all.Leases)+len(all.Losses) != 0 || len(all.Waiting) != 1 {
+	if all = getJSON(t, h, "/?q="+waiterTrace(1)); len(all.Leases)+len(all.Losses) != 0 || len(all.Waiting) != 1 {
 		t.Errorf("what the request waits for: %+v", all)
 	}
 }
 
 func TestDebugPage(t *testing.T) {
-	locks := debugLocks(t, newAway())
+	locks := debugLocks(t, newWithBreakers())
 	taken(t, locks, "order:42", core.WithTracer(tracetest.Request))
 	wait(t, locks, "order:42", 2)
 	w := page(t, httplock.DebugHandler(locks), "/debug/locks", browser)
 	body := w.Body.String()
 	for _, want := range []string{
-		"<bdi>order:42</bdi>", "web-1", tracetest.TraceID, waitsWith(1), waitsWith(2), "exclusive", `<dt>Held</dt><dd>1</dd>`, `<dt>Waiting</dt><dd>2</dd>`,
+		"<bdi>order:42</bdi>", "web-1", tracetest.TraceID, waiterTrace(1), waiterTrace(2), "exclusive", `<dt>Held</dt><dd>1</dd>`, `<dt>Waiting</dt><dd>2</dd>`,
 		`<dt>Breaker</dt><dd>open</dd>`, "a:1", "b:1", "dial &lt;b&gt;: refused", `<a href="">Refresh</a>`,
 	} {
 		if !strings.Contains(body, want) {
@@ -238,7 +238,7 @@ func TestDebugEscapes(t *testing.T) {
 	body := page(t, h, "/?q=%22%3E%3Cscript%3E", browser).Body.String() + page(t, h, "/", browser).Body.String()
 	for _, raw := range []string{"<script>alert", "<img", "' onmouseover", "\xff", "\x00", "\u202e", "</code></td></table>", `"><script>`} {
 		if strings.Contains(body, raw) {
-			t.Errorf("%q stands on the page", raw)
+			t.Errorf("%q is on the page unescaped", raw)
 		}
 	}
 	for _, shown := range []string{"&lt;script&gt;alert(1)", `a\nb\tc`, `\xff\xfe\x00`, `\u202egnp.exe`, "שלום:42", "long/lo…"} {
@@ -246,7 +246,7 @@ func TestDebugEscapes(t *testing.T) {
 			t.Errorf("no %q", shown)
 		}
 	}
-	if all := askJSON(t, h, "/"); len(all.Leases) != len(hostile) || all.Leases[0].Key != hostile[0] {
+	if all := getJSON(t, h, "/"); len(all.Leases) != len(hostile) || all.Leases[0].Key != hostile[0] {
 		t.Errorf("%+v", all.Leases)
 	}
 	if n := len(body); n > 200_000 {
@@ -272,8 +272,8 @@ func TestDebugRedacts(t *testing.T) {
 			t.Errorf("%s: %s", accept, body)
 		}
 	}
-	if all := askJSON(t, h, "/?q=smith"); len(all.Leases)+len(all.Waiting) != 0 {
-		t.Error("the filter tells what is redacted")
+	if all := getJSON(t, h, "/?q=smith"); len(all.Leases)+len(all.Waiting) != 0 {
+		t.Error("the filter reveals a redacted key")
 	}
 }
 
@@ -287,7 +287,7 @@ func TestDebugManyRows(t *testing.T) {
 	if n := strings.Count(body, `class="key"`); n != 500 || !strings.Contains(body, "and 100 more") || !strings.Contains(body, "<dd>600</dd>") {
 		t.Errorf("%d rows", n)
 	}
-	if all := askJSON(t, h, "/"); len(all.Leases) != 600 {
+	if all := getJSON(t, h, "/"); len(all.Leases) != 600 {
 		t.Errorf("%d leases as JSON", len(all.Leases))
 	}
 }

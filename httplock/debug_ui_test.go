@@ -23,9 +23,9 @@ var views = map[string]browsertest.View{
 	"phone-dark":    {Width: 390, Height: 844, Phone: true, Dark: true},
 }
 
-// busyLocks is an engine in which there is something of everything to see.
+// busyLocks is an engine with a row for every table.
 func busyLocks(t *testing.T) *core.Locks {
-	locks := debugLocks(t, newAway())
+	locks := debugLocks(t, newWithBreakers())
 	first := taken(t, locks, "order:42", core.WithTracer(tracetest.Request))
 	if _, err := locks.Acquire(first.Context(), "order:42"); err != nil {
 		t.Fatal(err)
@@ -51,7 +51,7 @@ func serve(t *testing.T, h http.Handler) string {
 	return server.URL + "/debug/locks"
 }
 
-// The pictures are for a person to look at: go test -artifacts keeps them. What they must not show is checked.
+// The test saves screenshots for review, and checks layout and escaping.
 func TestDebugInABrowser(t *testing.T) {
 	b := browsertest.Start(t)
 	many, nasty := debugLocks(t, core.Local()), debugLocks(t, core.Local())
@@ -115,7 +115,7 @@ func TestDebugStaysCurrentInABrowser(t *testing.T) {
 	p.Eval("window.mark = 1")
 	lease := taken(t, locks, "order:42")
 	p.Want("document.querySelector('.key')?.innerText === 'order:42'")
-	// While somebody has marked a key in order to copy it, it stays.
+	// A selected key stays on the page.
 	p.Eval("getSelection().selectAllChildren(document.querySelector('.key'))")
 	if err := lease.Release(t.Context()); err != nil {
 		t.Fatal(err)
@@ -129,14 +129,14 @@ func TestDebugStaysCurrentInABrowser(t *testing.T) {
 	if bad := p.Complaints(); len(bad) > 0 {
 		t.Errorf("the browser complains: %v", bad)
 	}
-	// The server goes away, and comes back.
+	// The server fails and recovers.
 	down.Store(true)
-	p.Want("document.querySelector('[role=status]').innerText.startsWith('No answer since')")
+	p.Want("document.querySelector('[role=status]').innerText.startsWith('No response since')")
 	p.Screenshot("away.png")
 	down.Store(false)
 	p.Want("document.querySelector('[role=status]').innerText === 'Live'")
 	if p.Eval("window.mark") != 1.0 {
-		t.Error("the page was loaded anew")
+		t.Error("the page was reloaded")
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/latchkit/latchkit/internal/plain"
 )
 
-// debugView is what a DebugHandler shows: as JSON as it is, and laid out by debug/page.html.
+// debugView is the JSON document, and the data of debug/page.html.
 type debugView struct {
 	At       time.Time      `json:"at"`
 	Process  string         `json:"process"`
@@ -25,7 +25,7 @@ type debugLease struct {
 	Key       string    `json:"key"`
 	Kind      string    `json:"kind"`
 	Label     string    `json:"label"`
-	Request   string    `json:"request,omitempty"` // its trace id
+	Request   string    `json:"request,omitempty"` // trace ID
 	Since     time.Time `json:"since"`
 	Age       seconds   `json:"age"`
 	Remaining seconds   `json:"remaining"`
@@ -40,7 +40,7 @@ type debugWaiting struct {
 	Count int       `json:"count"`
 	Since time.Time `json:"since"`
 	Age   seconds   `json:"age"`
-	// Line is who they are, the first 10.
+	// Line holds the first 10 waiters.
 	Line []debugWaiter `json:"line"`
 }
 
@@ -69,21 +69,21 @@ type debugBreaker struct {
 	Error string     `json:"error,omitempty"`
 }
 
-// seconds is a duration that JSON has in seconds.
+// seconds is a duration that is encoded in seconds.
 type seconds time.Duration
 
 func (s seconds) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "%.3f", time.Duration(s).Seconds()), nil
 }
 
-// look takes stock. With a query only what has it in its key, as it is shown, in its label or its request.
-func (h *debugHandler) look(query string) *debugView {
+// snapshot returns the rows whose displayed key, label or trace ID contains query.
+func (h *debugHandler) snapshot(query string) *debugView {
 	now := time.Now()
 	v := &debugView{At: now, Process: process(), Query: query,
 		Leases: []debugLease{}, Waiting: []debugWaiting{}, Losses: []debugLoss{}, Breakers: []debugBreaker{}}
-	asked := func(texts ...string) bool { return strings.Contains(strings.Join(texts, "\n"), query) }
+	matches := func(texts ...string) bool { return strings.Contains(strings.Join(texts, "\n"), query) }
 	for _, l := range h.locks.Leases() {
-		if key, request := h.show(l.Key), plain.Request(l.Note); asked(key, l.Label, request) {
+		if key, request := h.show(l.Key), plain.Request(l.Note); matches(key, l.Label, request) {
 			v.Leases = append(v.Leases, debugLease{Key: key, Kind: l.Kind.String(), Label: l.Label, Request: request, Since: l.Since,
 				Age: seconds(now.Sub(l.Since)), Remaining: seconds(l.Remaining), Fence: l.Fence, Count: l.Count,
 				Renewed: l.Renewed, Degraded: l.Degraded})
@@ -91,10 +91,10 @@ func (h *debugHandler) look(query string) *debugView {
 	}
 	for _, w := range h.locks.Waiting() {
 		waiting := debugWaiting{Key: h.show(w.Key), Count: w.Count, Since: w.Since, Age: seconds(now.Sub(w.Since))}
-		found := asked(waiting.Key)
+		found := matches(waiting.Key)
 		for _, c := range w.Line {
 			request := plain.Request(c.Note)
-			found = found || asked(c.Label, request)
+			found = found || matches(c.Label, request)
 			waiting.Line = append(waiting.Line, debugWaiter{Label: c.Label, Request: request, Since: c.Since, Age: seconds(now.Sub(c.Since))})
 		}
 		if found {
@@ -102,7 +102,7 @@ func (h *debugHandler) look(query string) *debugView {
 		}
 	}
 	for _, l := range h.locks.Losses() {
-		if key, request := h.show(l.Key), plain.Request(l.Note); asked(key, l.Label, request) {
+		if key, request := h.show(l.Key), plain.Request(l.Note); matches(key, l.Label, request) {
 			v.Losses = append(v.Losses, debugLoss{Key: key, Kind: l.Kind.String(), Label: l.Label, Request: request, Fence: l.Fence, At: l.At,
 				Held: seconds(l.Age()), Reason: l.Reason})
 		}
@@ -124,7 +124,7 @@ func describeBreaker(b core.Breaker) debugBreaker {
 	return d
 }
 
-// process is host/pid.
+// process returns "host/pid".
 func process() string {
 	host, err := os.Hostname()
 	if err != nil {
@@ -133,7 +133,7 @@ func process() string {
 	return fmt.Sprintf("%s/%d", host, os.Getpid())
 }
 
-// Waiters is how many wait, for all keys.
+// Waiters returns the number of waiters for all keys.
 func (v *debugView) Waiters() (n int) {
 	for _, w := range v.Waiting {
 		n += w.Count
@@ -141,22 +141,22 @@ func (v *debugView) Waiters() (n int) {
 	return n
 }
 
-// Line is who waits, with the key: a row of the page each.
-func (v *debugView) Line() (rows []debugPlace) {
+// Line returns one row for each listed waiter.
+func (v *debugView) Line() (rows []debugWaiterRow) {
 	for _, w := range v.Waiting {
 		for _, c := range w.Line {
-			rows = append(rows, debugPlace{w, c})
+			rows = append(rows, debugWaiterRow{w, c})
 		}
 	}
 	return rows
 }
 
-type debugPlace struct {
+type debugWaiterRow struct {
 	debugWaiting
 	By debugWaiter
 }
 
-// Breaker is the worst state of all; empty where there are no breakers.
+// Breaker returns the worst state of all breakers, or "" if there are none.
 func (v *debugView) Breaker() string {
 	worst := ""
 	for _, b := range v.Breakers {

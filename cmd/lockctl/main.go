@@ -1,4 +1,4 @@
-// Lockctl shows the locks in a Redis, and takes one away, for the person with the pager.
+// Lockctl inspects the locks in Redis and forces their release.
 //
 //	go install github.com/latchkit/latchkit/cmd/lockctl@latest
 //	lockctl -redis localhost:6379 -prefix shop: show order:42
@@ -27,52 +27,51 @@ import (
 	"github.com/latchkit/latchkit/internal/plain"
 )
 
-const usage = `Lockctl shows the locks in a Redis, and takes one away.
+const usage = `Lockctl inspects the locks in Redis and forces their release.
 
-  lockctl [flags] ls [BEGINNING]   the locks, or those whose key begins so
-  lockctl [flags] show KEY         who holds it, for which request, since when, who waits, what is kept
-  lockctl [flags] watch [BEGINNING]
-  lockctl [flags] force KEY        takes it away from whoever holds it
+  lockctl [flags] ls [START]      list all locks, or those whose key begins with START
+  lockctl [flags] show KEY        show the holders, the waiters and the size of a stored result
+  lockctl [flags] watch [START]   like ls, repeatedly
+  lockctl [flags] force KEY       release a lock, whoever holds it
 
-KEY is without the prefix, written as ls writes it: \n is a newline, \\ a backslash. WAIT is how many are known to wait: at
-least one for each process that does, but for the holder's own, which has a page of locks.
-The exit code is 0 if it was done, 1 if it failed, 2 if it was not understood, 3 if KEY is free.
+KEY is written as ls prints it. WAIT counts one waiter per process, except the holder's process.
+Exit codes: 0 success, 1 failure, 2 usage error, 3 KEY is free.
 
 `
 
 const (
-	failed        = 1
-	notUnderstood = 2
-	notHeld       = 3
+	exitFailure = 1
+	exitUsage   = 2
+	exitNotHeld = 3
 )
 
-var errNotHeld = errors.New("nobody holds it")
+var errNotHeld = errors.New("the key is not held")
 
-// errUsage has been explained already.
+// errUsage is returned after the usage text has been printed.
 var errUsage = errors.New("usage")
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	redis.SetLogger(silent{})
+	redis.SetLogger(discardLogger{})
 	switch err := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr); {
 	case errors.Is(err, errUsage):
-		os.Exit(notUnderstood)
+		os.Exit(exitUsage)
 	case errors.Is(err, errNotHeld):
 		fmt.Fprintln(os.Stderr, "lockctl:", err)
-		os.Exit(notHeld)
+		os.Exit(exitNotHeld)
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "lockctl:", err)
-		os.Exit(failed)
+		os.Exit(exitFailure)
 	}
 }
 
-// silent is for what go-redis logs: what fails is told once, by whoever has asked.
-type silent struct{}
+// discardLogger silences go-redis, whose errors lockctl reports itself.
+type discardLogger struct{}
 
-func (silent) Printf(context.Context, string, ...any) {}
+func (discardLogger) Printf(context.Context, string, ...any) {}
 
-// command is what the person asks for, and where the answer goes.
+// command holds the flags and the streams of one invocation.
 type command struct {
 	*store
 	json  bool
@@ -81,45 +80,45 @@ type command struct {
 	in    io.Reader
 	out   io.Writer
 
-	problems io.Writer // what goes wrong without ending the command
-	again    string    // how a hint calls lockctl
+	stderr     io.Writer // for errors that do not end the command
+	invocation string    // the start of the command line in a hint
 }
 
-func run(ctx context.Context, args []string, in io.Reader, out, problems io.Writer) error {
-	c := command{in: in, out: out, problems: problems}
+func run(ctx context.Context, args []string, in io.Reader, out, stderr io.Writer) error {
+	c := command{in: in, out: out, stderr: stderr}
 	flags := flag.NewFlagSet("lockctl", flag.ContinueOnError)
-	flags.SetOutput(problems)
-	flags.Usage = func() { fmt.Fprint(problems, usage); flags.PrintDefaults() }
+	flags.SetOutput(stderr)
+	flags.Usage = func() { fmt.Fprint(stderr, usage); flags.PrintDefaults() }
 	address := flags.String("redis", "",
-		"`host:port`, or a redis:// URL; unless set $REDIS_URL, which is the place for a password, or localhost:6379")
-	prefix := flags.String("prefix", "", "the `prefix` that the service gives to core.WithPrefix")
-	flags.BoolVar(&c.json, "json", false, "JSON for programs; durations in seconds")
-	flags.BoolVar(&c.yes, "yes", false, "force without a question")
-	flags.DurationVar(&c.every, "every", 2*time.Second, "watch looks again after this `duration`")
-	words, err := parse(flags, args)
+		"`host:port` or a redis:// or rediss:// URL (default $REDIS_URL, then localhost:6379)")
+	prefix := flags.String("prefix", "", "the `prefix` that the service passes to core.WithPrefix")
+	flags.BoolVar(&c.json, "json", false, "print JSON, with durations in seconds")
+	flags.BoolVar(&c.yes, "yes", false, "force without asking for confirmation")
+	flags.DurationVar(&c.every, "every", 2*time.Second, "refresh `interval` of watch")
+	words, err := parseFlags(flags, args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
 		return nil
 	case err != nil:
 		return errUsage
 	}
-	word, argument, err := understand(words, c.every)
+	word, argument, err := parseCommand(words, c.every)
 	if err != nil {
-		fmt.Fprintf(problems, "lockctl: %v\n\n", err)
+		fmt.Fprintf(stderr, "lockctl: %v\n\n", err)
 		flags.Usage()
 		return errUsage
 	}
-	// Not as the flag's default, which its usage prints: there may be a password in it.
+	// $REDIS_URL is not the flag's default, because the usage text would print its password.
 	if c.store, err = open(ctx, cmp.Or(*address, os.Getenv("REDIS_URL"), "localhost:6379"), *prefix); err != nil {
 		return err
 	}
 	defer c.close()
-	if c.again = "lockctl "; *address != "" && !strings.Contains(*address, "@") { // behind which there is a password
-		c.again += "-redis " + quote(*address) + " "
+	if c.invocation = "lockctl "; *address != "" && !strings.Contains(*address, "@") { // "@" means there is a password.
+		c.invocation += "-redis " + shellQuote(*address) + " "
 	}
 	if last, _ := utf8.DecodeLastRuneInString(*prefix); unicode.IsLetter(last) || unicode.IsDigit(last) {
 		name := plain.Text(*prefix, 0)
-		fmt.Fprintf(problems, "lockctl: -prefix %s ends in no separator: if the service has %[1]s: for a prefix, say -prefix %[1]s:\n", name)
+		fmt.Fprintf(stderr, "lockctl: -prefix %s does not end in a separator; if the service uses %[1]s:, pass -prefix %[1]s:\n", name)
 	}
 	switch word {
 	case "ls":
@@ -133,8 +132,8 @@ func run(ctx context.Context, args []string, in io.Reader, out, problems io.Writ
 	}
 }
 
-// parse reads flags wherever they stand, before the words or behind; -- ends them.
-func parse(flags *flag.FlagSet, args []string) (words []string, err error) {
+// parseFlags accepts flags before and after the arguments. "--" marks the next one as an argument.
+func parseFlags(flags *flag.FlagSet, args []string) (words []string, err error) {
 	for {
 		if err := flags.Parse(args); err != nil {
 			return nil, err
@@ -147,25 +146,25 @@ func parse(flags *flag.FlagSet, args []string) (words []string, err error) {
 	}
 }
 
-func understand(args []string, every time.Duration) (word, argument string, err error) {
+func parseCommand(args []string, every time.Duration) (word, argument string, err error) {
 	if len(args) == 0 {
-		return "", "", errors.New("ls, show, watch or force?")
+		return "", "", errors.New("missing command: ls, show, watch or force")
 	}
 	if every < 100*time.Millisecond {
-		return "", "", fmt.Errorf("-every %v: allowed is 100ms or more", every)
+		return "", "", fmt.Errorf("-every %v: must be at least 100ms", every)
 	}
 	word, rest := args[0], args[1:]
 	switch word {
 	case "ls", "watch":
 		if len(rest) > 1 {
-			return "", "", fmt.Errorf("%s takes one beginning of keys at most", word)
+			return "", "", fmt.Errorf("%s takes at most one key prefix", word)
 		}
 	case "show", "force":
 		if len(rest) != 1 || rest[0] == "" {
 			return "", "", fmt.Errorf("%s takes one key", word)
 		}
 	default:
-		return "", "", fmt.Errorf("%s: there are ls, show, watch and force", word)
+		return "", "", fmt.Errorf("unknown command %q: must be ls, show, watch or force", word)
 	}
 	if len(rest) == 1 {
 		argument, err = plain.Read(rest[0])
@@ -173,38 +172,39 @@ func understand(args []string, every time.Duration) (word, argument string, err 
 	return word, argument, err
 }
 
-func (c *command) list(ctx context.Context, beginning string) error {
-	all, err := c.locks(ctx, beginning)
+func (c *command) list(ctx context.Context, pattern string) error {
+	all, err := c.locks(ctx, pattern)
 	if err != nil && len(all) == 0 {
 		return err
 	}
-	return errors.Join(c.print(all, 0), err) // one master of a Cluster may be away
+	return errors.Join(c.print(all, 0), err) // One master of a Cluster may be down.
 }
 
-// watch lists until it is interrupted; in a terminal each time in the place of the last. It goes on when Redis is away for a while.
-func (c *command) watch(ctx context.Context, beginning string) error {
+// watch lists the locks until it is interrupted, and keeps running through an outage. In a terminal
+// each list replaces the previous one.
+func (c *command) watch(ctx context.Context, pattern string) error {
 	height := 0
 	if !c.json && isTerminal(c.out) {
 		_, height = terminalSize()
 	}
-	for looks := 0; ; looks++ {
-		all, err := c.locks(ctx, beginning)
+	for round := 0; ; round++ {
+		all, err := c.locks(ctx, pattern)
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && len(all) == 0 && looks == 0:
+		case err != nil && len(all) == 0 && round == 0:
 			return err
 		}
 		if height > 0 {
-			fmt.Fprint(c.out, "\x1b[H\x1b[2J") // to the corner, and clear
+			fmt.Fprint(c.out, "\x1b[H\x1b[2J") // Move the cursor home and clear the screen.
 		}
 		if !c.json {
-			fmt.Fprintf(c.out, "%s   %s, every %v\n\n", time.Now().Format(time.TimeOnly), c.where, c.every)
+			fmt.Fprintf(c.out, "%s   %s, every %v\n\n", time.Now().Format(time.TimeOnly), c.address, c.every)
 		}
 		if err != nil {
-			fmt.Fprintln(c.problems, "lockctl:", err)
+			fmt.Fprintln(c.stderr, "lockctl:", err)
 		}
-		if err == nil || len(all) > 0 && !c.json { // a program would take it for all
+		if err == nil || len(all) > 0 && !c.json { // A script would take a partial list for complete.
 			if err := c.print(all, height-4); err != nil {
 				return err
 			}
@@ -228,7 +228,7 @@ func (c *command) show(ctx context.Context, key string) error {
 	free := !info.Held && !info.Completed
 	var similar []hint
 	if free {
-		similar = c.similar(ctx, key)
+		similar = c.findSimilar(ctx, key)
 	}
 	if c.json {
 		err = c.encode(describe(info, similar))
@@ -252,31 +252,31 @@ func (c *command) force(ctx context.Context, key string) error {
 		if c.json {
 			return free
 		}
-		return errors.Join(c.printHints(c.similar(ctx, key)), free)
+		return errors.Join(c.printHints(c.findSimilar(ctx, key)), free)
 	}
 	if !c.yes {
 		ask := c.out
 		if c.json {
-			ask = c.problems
+			ask = c.stderr
 		}
 		if err := printLock(ask, info); err != nil {
 			return err
 		}
-		then := "Its holder goes on working until its next renewal fails, and another may begin at once."
+		then := "The holder keeps working until its next renewal fails, and another holder may start at once."
 		if info.Completed {
-			then = "The work is forgotten, and whoever asks next does it again."
+			then = "The stored result is deleted, and the next request runs the work again."
 		}
-		fmt.Fprintf(ask, "\n%s\nTake it away? (yes/no) ", then)
-		if c.answer(ctx) != "yes" {
-			return fmt.Errorf("%s: left as it is", name)
+		fmt.Fprintf(ask, "\n%s\nForce the release? (yes/no) ", then)
+		if c.readLine(ctx) != "yes" {
+			return fmt.Errorf("%s: not released", name)
 		}
-		switch now, err := c.engine.Inspect(ctx, key); { // the yes was for what was shown
+		switch now, err := c.engine.Inspect(ctx, key); { // The confirmation covers only what was shown.
 		case err != nil:
 			return err
 		case !now.Held && !now.Completed:
 			return free
-		case !same(info, now):
-			return fmt.Errorf("%s: left as it is, for it is not as shown any more", name)
+		case !sameHolders(info, now):
+			return fmt.Errorf("%s: not released, because the holder has changed", name)
 		}
 	}
 	if err := c.engine.ForceRelease(ctx, key); err != nil {
@@ -288,11 +288,11 @@ func (c *command) force(ctx context.Context, key string) error {
 	if _, err := fmt.Fprintf(c.out, "%s: free\n", name); err != nil {
 		return err
 	}
-	return c.printHints(c.similar(ctx, key))
+	return c.printHints(c.findSimilar(ctx, key))
 }
 
-// answer reads a line, or nothing if it is interrupted before.
-func (c *command) answer(ctx context.Context) string {
+// readLine reads a line of input. It returns "" if ctx ends first.
+func (c *command) readLine(ctx context.Context) string {
 	line := make(chan string, 1)
 	go func() {
 		text, _ := bufio.NewReader(c.in).ReadString('\n')
@@ -307,12 +307,13 @@ func (c *command) answer(ctx context.Context) string {
 	}
 }
 
-// same tells whether the same holders have a lock in the same way. Redis names first whose time ends first, and each renewal changes that.
-func same(a, b core.Info) bool {
-	return a.Completed == b.Completed && a.Foreign == b.Foreign && a.Kind == b.Kind && slices.Equal(names(a), names(b))
+// sameHolders reports whether a and b have the same state and holders. It ignores their order,
+// which changes with every renewal.
+func sameHolders(a, b core.Info) bool {
+	return a.Completed == b.Completed && a.Foreign == b.Foreign && a.Kind == b.Kind && slices.Equal(holderIDs(a), holderIDs(b))
 }
 
-func names(info core.Info) (all []string) {
+func holderIDs(info core.Info) (all []string) {
 	for _, h := range info.Holders {
 		all = append(all, fmt.Sprintf("%d %q %q", h.Since.UnixNano(), h.Label, h.Note))
 	}
@@ -320,8 +321,8 @@ func names(info core.Info) (all []string) {
 	return all
 }
 
-// print prints locks; at most most of them, if that is above 0.
-func (c *command) print(all []core.Info, most int) error {
+// print prints locks. A maxRows above 0 limits the table.
+func (c *command) print(all []core.Info, maxRows int) error {
 	if c.json {
 		entries := make([]entry, 0, len(all))
 		for _, info := range all {
@@ -329,7 +330,7 @@ func (c *command) print(all []core.Info, most int) error {
 		}
 		return c.encode(entries)
 	}
-	return printLocks(c.out, all, most)
+	return printLocks(c.out, all, maxRows)
 }
 
 func (c *command) encode(v any) error { return json.NewEncoder(c.out).Encode(v) }

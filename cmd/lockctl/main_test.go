@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-// onRedis runs test on a Redis with an engine beside it.
+// onRedis runs test on a Redis with an engine connected to it.
 func onRedis(t *testing.T, test func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks)) {
 	server := redistest.Start(t)
 	rdb := server.Client()
@@ -42,11 +42,11 @@ func onRedis(t *testing.T, test func(t *testing.T, addr string, rdb *redis.Clien
 // lockctl runs the program against addr.
 func lockctl(t *testing.T, addr, input string, args ...string) (out string, err error) {
 	t.Helper()
-	var said, problems bytes.Buffer
+	var stdout, stderr bytes.Buffer
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	err = run(ctx, append([]string{"-redis", addr, "-prefix", "shop:"}, args...), strings.NewReader(input), &said, &problems)
-	return said.String() + problems.String(), err
+	err = run(ctx, append([]string{"-redis", addr, "-prefix", "shop:"}, args...), strings.NewReader(input), &stdout, &stderr)
+	return stdout.String() + stderr.String(), err
 }
 
 func take(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
@@ -71,8 +71,8 @@ func TestList(t *testing.T) {
 		if err := take(t, locks, "done").ReleaseAfter(t.Context(), time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		go locks.Acquire(t.Context(), "order:42", core.WithFair(), core.WithWait(core.Forever)) // with companions
-		// Neighbours that are no locks, and one of another service.
+		go locks.Acquire(t.Context(), "order:42", core.WithFair(), core.WithWait(core.Forever)) // creates auxiliary keys
+		// Keys that are not locks, and one of another service.
 		rdb.Set(t.Context(), "shop:config", "a", 0)
 		rdb.Set(t.Context(), "shop:cached", "a", time.Minute)
 		rdb.RPush(t.Context(), "shop:list", "a")
@@ -98,7 +98,7 @@ func TestList(t *testing.T) {
 			t.Errorf("%v\n%s", err, out)
 		}
 		var entries []entry
-		out, err = lockctl(t, addr, "", "ls", "order:", "-json") // flags may stand behind
+		out, err = lockctl(t, addr, "", "ls", "order:", "-json") // Flags may follow the command.
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &entries)); err != nil || len(entries) != 1 || entries[0].Key != "order:42" ||
 			entries[0].Holders[0].Request != tracetest.TraceID || entries[0].Holders[0].Remaining <= 0 {
 			t.Errorf("%v\n%s", err, out)
@@ -106,8 +106,8 @@ func TestList(t *testing.T) {
 	})
 }
 
-// waits has another process wait for key until stop is called.
-func waits(t *testing.T, rdb *redis.Client, key string, opts ...core.Option) (stop func()) {
+// startWaiter makes another process wait for key until stop is called.
+func startWaiter(t *testing.T, rdb *redis.Client, key string, opts ...core.Option) (stop func()) {
 	t.Helper()
 	locks, err := core.New(core.Redis(rdb), append(opts, core.WithPrefix("shop:"))...)
 	if err != nil {
@@ -144,14 +144,14 @@ func TestShowAndForce(t *testing.T) {
 			t.Error(err)
 		}
 		lease := take(t, locks, "order:\n42", core.WithTracer(tracetest.Request))
-		if out, err := lockctl(t, addr, "", "show", `order:\n42`); err != nil || !strings.Contains(out, "waiting  nobody in other processes\n") {
+		if out, err := lockctl(t, addr, "", "show", `order:\n42`); err != nil || !strings.Contains(out, "waiting  none in other processes\n") {
 			t.Errorf("%v\n%s", err, out)
 		}
 		const next = "a3ce929d0e0e47364bf92f3577b34da6"
-		stop := waits(t, rdb, "order:\n42", core.WithLabel("web-2/\x1b815"), core.WithTracer(tracetest.Note("00-"+next+"-00f067aa0ba902b7-01")))
+		stop := startWaiter(t, rdb, "order:\n42", core.WithLabel("web-2/\x1b815"), core.WithTracer(tracetest.Note("00-"+next+"-00f067aa0ba902b7-01")))
 		out, err := lockctl(t, addr, "", "show", `order:\n42`)
 		for _, want := range []string{`key      order:\n42`, "state    held, exclusive", "waiting  at least 1\n",
-			"holder   web-1/4711\nrequest  " + tracetest.TraceID + "\nsince ", "waits    web-2/\\x1b815\nrequest  " + next + "\nsince "} {
+			"holder   web-1/4711\nrequest  " + tracetest.TraceID + "\nsince ", "waiter   web-2/\\x1b815\nrequest  " + next + "\nsince "} {
 			if err != nil || !strings.Contains(out, want) {
 				t.Errorf("%v, no %q in\n%s", err, want, out)
 			}
@@ -163,7 +163,7 @@ func TestShowAndForce(t *testing.T) {
 			t.Errorf("%v\n%s", err, out)
 		}
 		if out, _ := lockctl(t, addr, "", "-prefix", "", "show", `order:\n42`); !strings.Contains(out, ` -prefix shop: show 'order:\n42'`) {
-			t.Errorf("who waits tells the prefix: %s", out)
+			t.Errorf("no hint with the prefix: %s", out)
 		}
 		stop()
 		for _, answer := range []string{"", "no\n", "y\n"} {
@@ -172,7 +172,7 @@ func TestShowAndForce(t *testing.T) {
 			}
 		}
 		if lease.Context().Err() != nil {
-			t.Fatal("it was taken away without a yes")
+			t.Fatal("released without confirmation")
 		}
 		if out, err := lockctl(t, addr, "yes\n", "force", `order:\n42`); err != nil || !strings.Contains(out, "free\n") {
 			t.Errorf("%v\n%s", err, out)
@@ -187,17 +187,17 @@ func TestShowAndForce(t *testing.T) {
 	})
 }
 
-// typist answers as soon as he is asked.
-type typist func() string
+// promptReader calls its function when lockctl reads the confirmation.
+type promptReader func() string
 
-func (answer typist) Read(text []byte) (int, error) { return copy(text, answer()), io.EOF }
+func (answer promptReader) Read(text []byte) (int, error) { return copy(text, answer()), io.EOF }
 
-// A yes is for the holder that was shown, and for no other who has come meanwhile.
-func TestForceTakesNoOther(t *testing.T) {
+// A confirmation covers the holder that was shown, not one that has replaced it.
+func TestForce_HolderChangedDuringPrompt(t *testing.T) {
 	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		lease := take(t, locks, "order:42")
 		force := func(meanwhile func()) error {
-			answer := typist(func() string { meanwhile(); return "yes\n" })
+			answer := promptReader(func() string { meanwhile(); return "yes\n" })
 			return run(t.Context(), []string{"-redis", addr, "-prefix", "shop:", "force", "order:42"}, answer, io.Discard, io.Discard)
 		}
 		release := func() {
@@ -218,28 +218,28 @@ func TestForceTakesNoOther(t *testing.T) {
 	})
 }
 
-func TestForceIsInterrupted(t *testing.T) {
+func TestForce_Interrupted(t *testing.T) {
 	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		take(t, locks, "order:42")
 		ctx, interrupt := context.WithCancel(t.Context())
 		keyboard, typed := io.Pipe()
 		defer typed.Close()
-		impatience := time.AfterFunc(10*time.Second, func() { typed.Close() })
-		out := &rounds{}
+		timeout := time.AfterFunc(10*time.Second, func() { typed.Close() })
+		out := &writeRecorder{}
 		out.then = func(n int) {
 			if strings.Contains(out.all[n-1], "(yes/no)") {
 				interrupt()
 			}
 		}
 		err := run(ctx, []string{"-redis", addr, "-prefix", "shop:", "force", "order:42"}, keyboard, out, out)
-		if !impatience.Stop() || err == nil || !strings.Contains(err.Error(), "left as it is") {
-			t.Errorf("it waits for an answer still: %v", err)
+		if !timeout.Stop() || err == nil || !strings.Contains(err.Error(), "not released") {
+			t.Errorf("still waiting for confirmation: %v", err)
 		}
 	})
 }
 
-// What is kept for those who ask again is told by its size alone.
-func TestShowWhatIsDone(t *testing.T) {
+// Only the size of a stored result is shown.
+func TestShow_CompletedKey(t *testing.T) {
 	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		if err := take(t, locks, "report").Complete(t.Context(), []byte("secret"), time.Hour); err != nil {
 			t.Fatal(err)
@@ -251,14 +251,14 @@ func TestShowWhatIsDone(t *testing.T) {
 				t.Errorf("%v\n%s", err, out)
 			}
 		}
-		if out, err := lockctl(t, addr, "no\n", "force", "report"); err == nil || !strings.Contains(out, "does it again") {
+		if out, err := lockctl(t, addr, "no\n", "force", "report"); err == nil || !strings.Contains(out, "runs the work again") {
 			t.Errorf("%v\n%s", err, out)
 		}
 	})
 }
 
-// Whoever asks for a key that is free is told which other he may have meant, and how to ask for it.
-func TestShowNamesWhatLooksLikeIt(t *testing.T) {
+// For a free key, show prints the commands for similar keys.
+func TestShow_SimilarKeys(t *testing.T) {
 	onRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
 		other, err := core.New(core.Redis(rdb), core.WithPrefix("it's:"), core.WithLabel("web-2/815"))
 		if err != nil {
@@ -277,7 +277,7 @@ func TestShowNamesWhatLooksLikeIt(t *testing.T) {
 		}
 
 		out, err := lockctl(t, addr, "", "show", "order:42")
-		_, hints, _ := strings.Cut(out, "Keys that look like it, held or done:\n\n")
+		_, hints, _ := strings.Cut(out, "Similar keys that are held or done:\n\n")
 		want := strings.ReplaceAll(`  lockctl -redis ADDR -prefix 'it'\''s:' show order:42   # held by web-2/815
   lockctl -redis ADDR -prefix shop: show orderID:42   # held by web-1/4711
   lockctl -redis ADDR -prefix shop: show orders:42   # done by web-1/4711
@@ -300,8 +300,8 @@ func TestShowNamesWhatLooksLikeIt(t *testing.T) {
 	})
 }
 
-// A route with a cooldown has a second key, which refuses the next request also when the first is free.
-func TestTheKeyOfACooldownIsNamed(t *testing.T) {
+// A route with a cooldown has a second key, which rejects requests even when the first is free.
+func TestForce_NamesTheCooldownKey(t *testing.T) {
 	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		const operation = "POST /orders/:order/pay order:42"
 		payment := take(t, locks, operation)
@@ -330,7 +330,7 @@ func TestWatch(t *testing.T) {
 	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		lease := take(t, locks, "order:42")
 		ctx, cancel := context.WithCancel(t.Context())
-		out := &rounds{}
+		out := &writeRecorder{}
 		out.then = func(n int) {
 			switch n {
 			case 1:
@@ -348,10 +348,10 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-func TestWatchGoesOnWhenRedisIsAway(t *testing.T) {
+func TestWatch_SurvivesAnOutage(t *testing.T) {
 	server := redistest.Start(t)
 	ctx, cancel := context.WithCancel(t.Context())
-	out := &rounds{}
+	out := &writeRecorder{}
 	out.then = func(n int) {
 		if n == 1 {
 			server.Kill()
@@ -365,13 +365,13 @@ func TestWatchGoesOnWhenRedisIsAway(t *testing.T) {
 	}
 }
 
-// rounds takes what is written, and calls then after each time.
-type rounds struct {
+// writeRecorder records each write and then calls then.
+type writeRecorder struct {
 	all  []string
 	then func(n int)
 }
 
-func (r *rounds) Write(text []byte) (int, error) {
+func (r *writeRecorder) Write(text []byte) (int, error) {
 	r.all = append(r.all, string(text))
 	r.then(len(r.all))
 	return len(text), nil
@@ -380,9 +380,9 @@ func (r *rounds) Write(text []byte) (int, error) {
 func TestUsageShowsNoPassword(t *testing.T) {
 	t.Setenv("REDIS_URL", "redis://:secret@127.0.0.1:1")
 	for _, arg := range []string{"-h", "-x", "lss"} {
-		var problems bytes.Buffer
-		if err := run(t.Context(), []string{arg}, nil, &problems, &problems); strings.Contains(problems.String(), "secret") {
-			t.Errorf("%s: %v\n%s", arg, err, &problems)
+		var stderr bytes.Buffer
+		if err := run(t.Context(), []string{arg}, nil, &stderr, &stderr); strings.Contains(stderr.String(), "secret") {
+			t.Errorf("%s: %v\n%s", arg, err, &stderr)
 		}
 	}
 	if err := run(t.Context(), []string{"ls"}, nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "127.0.0.1:1") {
@@ -390,7 +390,7 @@ func TestUsageShowsNoPassword(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotUnderstood(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	for _, args := range [][]string{
 		{}, {"list"}, {"show"}, {"show", "a", "b"}, {"force", ""}, {"ls", "a", "b"}, {"show", `a\q`}, {"-every", "1ms", "watch"}, {"-x", "ls"},
 	} {
@@ -400,21 +400,21 @@ func TestWhatIsNotUnderstood(t *testing.T) {
 	}
 }
 
-// A prefix is used as it is given; one that seems to lack its end is spoken of, beside what is printed.
+// A prefix is used as given, with a warning on stderr if it lacks a separator.
 func TestPrefixWithoutASeparator(t *testing.T) {
 	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, _ *core.Locks) {
 		for prefix, hint := range map[string]bool{"shop": true, "shop2": true, "shop:": false, "shop/": false, "": false} {
-			var said, problems bytes.Buffer
-			err := run(t.Context(), []string{"-redis", addr, "-prefix", prefix, "ls"}, nil, &said, &problems)
-			if err != nil || said.String() != "no locks\n" || strings.Contains(problems.String(), "-prefix "+prefix+":") != hint {
-				t.Errorf("%q: %v, %s%s", prefix, err, &said, &problems)
+			var stdout, stderr bytes.Buffer
+			err := run(t.Context(), []string{"-redis", addr, "-prefix", prefix, "ls"}, nil, &stdout, &stderr)
+			if err != nil || stdout.String() != "no locks\n" || strings.Contains(stderr.String(), "-prefix "+prefix+":") != hint {
+				t.Errorf("%q: %v, %s%s", prefix, err, &stdout, &stderr)
 			}
 		}
 	})
 }
 
-// A node of a RedLock has a mark of the holder before his note. Digits of his owner are in it.
-func TestNodeOfARedLock(t *testing.T) {
+// On a RedLock node the note starts with digits of the owner token, which must not be shown.
+func TestShow_RedLockNode(t *testing.T) {
 	first := redistest.Start(t)
 	nodes := []redis.UniversalClient{first.Client(), redistest.Start(t).Client(), redistest.Start(t).Client()}
 	locks, err := core.New(core.RedLock(nodes), core.WithPrefix("shop:"))
@@ -438,7 +438,7 @@ func TestNodeOfARedLock(t *testing.T) {
 	}
 }
 
-// A Sentinel has no locks, and says of each command that it does not know it.
+// A Sentinel has no locks, and rejects every command as unknown.
 func TestSentinel(t *testing.T) {
 	addr := redistest.StartSentinel(t, 0, 1).Sentinels()[0].Addr()
 	if _, err := lockctl(t, addr, "", "ls"); err == nil || !strings.Contains(err.Error(), "get-master-addr-by-name") {
@@ -448,7 +448,7 @@ func TestSentinel(t *testing.T) {
 
 func TestNoRedis(t *testing.T) {
 	_, err := lockctl(t, "127.0.0.1:1", "", "ls")
-	if err == nil || !strings.Contains(err.Error(), "no answer from the Redis at 127.0.0.1:1: ") {
+	if err == nil || !strings.Contains(err.Error(), "cannot connect to Redis at 127.0.0.1:1: ") {
 		t.Error(err)
 	}
 	for _, addr := range []string{"redis://:secret@[", "user:secret@127.0.0.1:1"} {
@@ -458,7 +458,7 @@ func TestNoRedis(t *testing.T) {
 	}
 }
 
-// A server without TLS says nothing to who begins with it. That is told after one limit, and not after one for each of five tries.
+// A server without TLS never replies to a handshake. That must cost one timeout, not five.
 func TestRedisWithoutTLS(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0") // the system accepts for it
 	if err != nil {
@@ -471,8 +471,8 @@ func TestRedisWithoutTLS(t *testing.T) {
 	}
 }
 
-// A server that wants TLS hangs up on who speaks without. The error names the address that works.
-func TestRedisThatWantsTLS(t *testing.T) {
+// A server that requires TLS closes a plain connection. The error names the address that works.
+func TestRedisRequiringTLS(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

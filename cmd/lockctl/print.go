@@ -17,30 +17,30 @@ import (
 	"github.com/latchkit/latchkit/internal/plain"
 )
 
-// entry is a lock for programs.
+// entry is a lock in JSON output.
 type entry struct {
 	Key       string   `json:"key"`
 	Held      bool     `json:"held"`
 	Completed bool     `json:"completed"`
 	Foreign   bool     `json:"foreign"`
 	Kind      string   `json:"kind"`
-	Waiters   int      `json:"waiters"`          // at least so many wait: one for each process, the holder's aside; -1: not known
-	Line      []waiter `json:"line,omitempty"`   // who they are, the first 10
-	Answer    int      `json:"answer,omitempty"` // how many bytes are kept for whoever asks again
+	Waiters   int      `json:"waiters"`          // a lower bound: one per process except the holder's; -1 if unknown
+	Line      []waiter `json:"line,omitempty"`   // the first 10 waiters
+	Answer    int      `json:"answer,omitempty"` // size of the stored result in bytes
 	Holders   []holder `json:"holders"`
-	Similar   []hint   `json:"similar,omitempty"` // of a free key: those that look like it, held or kept
+	Similar   []hint   `json:"similar,omitempty"` // only for a free key
 }
 
 type holder struct {
 	Label     string     `json:"label"`
-	Request   string     `json:"request,omitempty"` // its trace id
+	Request   string     `json:"request,omitempty"` // trace ID
 	Since     *time.Time `json:"since,omitempty"`
 	Remaining float64    `json:"remaining"`
 }
 
 type waiter struct {
 	Label   string    `json:"label"`
-	Request string    `json:"request,omitempty"` // its trace id
+	Request string    `json:"request,omitempty"` // trace ID
 	Since   time.Time `json:"since"`
 }
 
@@ -62,8 +62,9 @@ func describe(info core.Info, similar []hint) entry {
 
 var columns = []string{"KEY", "KIND", "HOLDER", "AGE", "LEFT", "WAIT", "REQUEST"}
 
-// printLocks prints a table; the first most rows of it if most is above 0. It is cut to the width of a terminal only.
-func printLocks(out io.Writer, all []core.Info, most int) error {
+// printLocks prints a table, limited to maxRows rows if that is above 0. Only in a terminal are
+// columns shortened.
+func printLocks(out io.Writer, all []core.Info, maxRows int) error {
 	if len(all) == 0 {
 		_, err := fmt.Fprintln(out, "no locks")
 		return err
@@ -73,9 +74,9 @@ func printLocks(out io.Writer, all []core.Info, most int) error {
 		rows = append(rows, row(info))
 	}
 	left := 0
-	if most > 0 && len(all) > most {
-		left = len(all) - most
-		rows = rows[:most+1]
+	if maxRows > 0 && len(all) > most {
+		left = len(all) - maxRows
+		rows = rows[:maxRows+1]
 	}
 	width := math.MaxInt
 	if isTerminal(out) {
@@ -124,7 +125,7 @@ func waiters(info core.Info) string {
 func printLock(out io.Writer, info core.Info) error {
 	lines := [][2]string{{"key", plain.Text(info.Key, 0)}, {"state", state(info)}}
 	if info.Answer > 0 {
-		lines = append(lines, [2]string{"kept", fmt.Sprintf("%d bytes, for whoever asks again", info.Answer)})
+		lines = append(lines, [2]string{"stored", fmt.Sprintf("%d bytes, replayed to retries", info.Answer)})
 	}
 	if info.Held || info.Waiters > 0 {
 		lines = append(lines, [2]string{"waiting", waiting(info)})
@@ -138,7 +139,7 @@ func printLock(out io.Writer, info core.Info) error {
 			[2]string{"since", since(h.Since)}, [2]string{"left", plain.Duration(h.Remaining)})
 	}
 	for _, w := range info.Line {
-		lines = append(lines, [2]string{}, [2]string{"waits", cmp.Or(plain.Text(w.Label, 0), "?")}, [2]string{"request", request(info, w.Note)},
+		lines = append(lines, [2]string{}, [2]string{"waiter", cmp.Or(plain.Text(w.Label, 0), "?")}, [2]string{"request", request(info, w.Note)},
 			[2]string{"since", since(w.Since)})
 	}
 	for _, line := range lines {
@@ -149,13 +150,13 @@ func printLock(out io.Writer, info core.Info) error {
 	return nil
 }
 
-// waiting says no more than a store knows: of each process the first who waits, and none of those behind a holder of their own.
+// waiting describes the waiters that Redis knows: the first of each process, except the holder's.
 func waiting(info core.Info) string {
 	switch {
 	case info.Waiters > 0:
 		return fmt.Sprintf("at least %d", info.Waiters)
 	case info.Waiters == 0:
-		return "nobody in other processes"
+		return "none in other processes"
 	default:
 		return "?"
 	}
@@ -166,7 +167,7 @@ func state(info core.Info) string {
 	case info.Foreign:
 		return "held by another library"
 	case info.Completed:
-		return "done: nobody holds it, and nobody gets it until the time left is over"
+		return "done: the work has completed, and the key is blocked for the time left"
 	case info.Held:
 		return "held, " + info.Kind.String()
 	default:
@@ -174,7 +175,7 @@ func state(info core.Info) string {
 	}
 }
 
-// request names the trace of the request that has the lock or waits for it, or says what would.
+// request returns the trace ID of a holder or waiter, or says how to get one.
 func request(info core.Info, note string) string {
 	switch trace := plain.Request(note); {
 	case trace != "":
@@ -182,7 +183,7 @@ func request(info core.Info, note string) string {
 	case info.Foreign:
 		return "?"
 	default:
-		return "? (needs otellock.WithHolderLink in the service, and a trace that is sampled)"
+		return "? (needs otellock.WithHolderLink in the service and a sampled trace)"
 	}
 }
 
@@ -193,34 +194,34 @@ func since(t time.Time) string {
 	return t.Local().Format(time.DateTime) + " (" + age(t) + " ago)"
 }
 
-// printHints prints for each key the words with which lockctl shows it, and who has it or has done its work.
+// printHints prints the command that shows each key, and its holder.
 func (c *command) printHints(hints []hint) error {
 	if len(hints) == 0 {
 		return nil
 	}
-	fmt.Fprint(c.out, "\nKeys that look like it, held or done:\n\n")
+	fmt.Fprint(c.out, "\nSimilar keys that are held or done:\n\n")
 	for _, h := range hints {
-		command := c.again
+		command := c.invocation
 		if h.Prefix != "" {
-			command += "-prefix " + quote(h.Prefix) + " "
+			command += "-prefix " + shellQuote(h.Prefix) + " "
 		}
 		command += "show "
 		if strings.HasPrefix(h.Key, "-") {
-			command += "-- " // else it is read as a flag
+			command += "-- " // Otherwise the key is parsed as a flag.
 		}
 		who := "held by "
 		if h.Completed {
 			who = "done by "
 		}
-		if _, err := fmt.Fprintf(c.out, "  %s   # %s\n", command+quote(h.Key), who+plain.Text(h.Label, 0)); err != nil {
+		if _, err := fmt.Fprintf(c.out, "  %s   # %s\n", command+shellQuote(h.Key), who+plain.Text(h.Label, 0)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// quote writes text for a shell, and for plain.Read behind it.
-func quote(text string) string {
+// shellQuote quotes text for a shell.
+func shellQuote(text string) string {
 	text = plain.Text(text, 0)
 	if strings.IndexFunc(text, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(":/._-@%+=,", r)
@@ -230,7 +231,7 @@ func quote(text string) string {
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// printTable prints rows that are no wider than width, as far as that goes: first requests are cut, then keys, then holders.
+// printTable prints rows within width if it can. It shortens requests, then keys, then holders.
 func printTable(out io.Writer, rows [][]string, width int) error {
 	const gap, shortest = 2, 12
 	widths := make([]int, len(rows[0]))
@@ -267,7 +268,7 @@ func printTable(out io.Writer, rows [][]string, width int) error {
 	return nil
 }
 
-// shorten cuts text in the middle: how a key begins and ends tells most.
+// shorten cuts the middle out of text, because both ends say the most.
 func shorten(text string, length int) string {
 	runes := []rune(text)
 	if len(runes) <= length {
@@ -286,7 +287,7 @@ func isTerminal(out io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// terminalSize asks stty, which knows the terminal on every Unix; 100 columns and 30 rows where there is none.
+// terminalSize gets the size from stty, which works on every Unix. The default is 100 by 30.
 func terminalSize() (width, height int) {
 	stty := exec.Command("stty", "size")
 	stty.Stdin = os.Stdin

@@ -6,9 +6,10 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 )
 
-// hint is a key, held or kept, that somebody may have meant.
+// hint is a held or completed key that the user may have meant.
 type hint struct {
 	Prefix    string `json:"prefix"`
 	Key       string `json:"key"`
@@ -18,21 +19,21 @@ type hint struct {
 
 const (
 	maxHints    = 10
-	hintsWithin = 5 * time.Second // a guess is worth no longer search
+	hintTimeout = 5 * time.Second // Hints are not worth a longer search.
 )
 
-// similar finds keys, held or kept, that look like key, which is free: the same under another prefix, or with a word like its own
-// before the last colon, as orderID:42 for order:42, or that of an operation with a cooldown, as "POST /orders/:order/pay order:42".
-// What it cannot find, for lack of rights or time, it leaves out.
-func (s *store) similar(ctx context.Context, key string) (found []hint) {
-	ctx, cancel := context.WithTimeout(ctx, hintsWithin)
+// findSimilar returns held or completed keys that resemble a free key: the same key under another
+// prefix, one with a similar name (orderID:42 for order:42), or the key of an operation
+// ("POST /orders/:order/pay order:42"). Errors only make the result shorter.
+func (s *store) findSimilar(ctx context.Context, key string) (found []hint) {
+	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
 	defer cancel()
 	_, value := lastWords(key)
-	names, _ := s.names(ctx, "*"+escapeGlob(value))
+	names, _ := s.scanAll(ctx, "*"+escapeGlob(value))
 	if len(names) == 0 {
 		return nil
 	}
-	companions, _ := s.names(ctx, "*"+companion+"*") // every prefix has one while somebody waits, and for a week after a release
+	auxiliaryKeys, _ := s.scanAll(ctx, "*"+driver.ReservedPrefix+"*") // A prefix has one while there are waiters, and for a week after a release.
 	engine, err := core.New(core.Redis(s.rdb))
 	if err != nil {
 		return nil
@@ -42,21 +43,21 @@ func (s *store) similar(ctx context.Context, key string) (found []hint) {
 		if len(found) == maxHints {
 			break
 		}
-		if name == s.prefix+key || strings.Contains(name, companion) || !alike(name, key) {
+		if name == s.prefix+key || strings.Contains(name, driver.ReservedPrefix) || !isSimilar(name, key) {
 			continue
 		}
 		if info, err := engine.Inspect(ctx, name); err == nil && (info.Held || info.Completed) && !info.Foreign {
-			prefix := s.prefixOf(name, companions)
+			prefix := s.prefixOf(name, auxiliaryKeys)
 			found = append(found, hint{prefix, strings.TrimPrefix(name, prefix), info.Holders[0].Label, info.Completed})
 		}
 	}
 	return found
 }
 
-// prefixOf returns the longest prefix of name that is in use, as what stands beside locks shows.
-func (s *store) prefixOf(name string, companions []string) (prefix string) {
-	for _, beside := range append(companions, s.prefix+companion) {
-		used, _, _ := strings.Cut(beside, companion)
+// prefixOf returns the longest prefix of name that an auxiliary key shows to be in use.
+func (s *store) prefixOf(name string, auxiliaryKeys []string) (prefix string) {
+	for _, auxiliary := range append(auxiliaryKeys, s.prefix+driver.ReservedPrefix) {
+		used, _, _ := strings.Cut(auxiliary, driver.ReservedPrefix)
 		if strings.HasPrefix(name, used) && len(used) > len(prefix) {
 			prefix = used
 		}
@@ -64,8 +65,9 @@ func (s *store) prefixOf(name string, companions []string) (prefix string) {
 	return prefix
 }
 
-// alike tells whether both end in the same value, and one has the other's word before it.
-func alike(name, key string) bool {
+// isSimilar reports whether both end in the same value, and the word before it in one contains the
+// other's.
+func isSimilar(name, key string) bool {
 	word, value := lastWords(name)
 	wanted, wantedValue := lastWords(key)
 	return value == wantedValue && (strings.Contains(word, wanted) || word != "" && strings.Contains(wanted, word))

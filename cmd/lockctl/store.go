@@ -13,44 +13,42 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 )
 
-// store is the Redis, and an engine to ask about locks with. The engine takes none.
+// store is a Redis client and an engine that is used only to inspect and release locks.
 type store struct {
-	where  string
-	prefix string
-	rdb    redis.UniversalClient
-	engine *core.Locks
+	address string
+	prefix  string
+	rdb     redis.UniversalClient
+	engine  *core.Locks
 }
 
-// companion is in the names of all that stands beside locks, behind their prefix. No prefix has it.
-const companion = "latchkit~"
-
-// open connects to the Redis at address, and to all of its Cluster if it is in one.
+// open connects to the server at address, or to its whole Cluster if it is part of one.
 func open(ctx context.Context, address, prefix string) (*store, error) {
 	options := &redis.Options{Addr: address}
 	if strings.ContainsAny(address, "/@") {
 		var err error
 		if options, err = redis.ParseURL(address); err != nil {
-			return nil, errors.New("-redis: not a URL of a Redis") // without it: it may hold a password
+			return nil, errors.New("-redis: not a valid Redis URL") // The parser's error may contain the password.
 		}
 	}
-	options.DialTimeout, options.DialerRetries = 5*time.Second, 1 // go-redis dials five times unless told
-	one := redis.NewClient(options)
-	s := &store{where: options.Addr, prefix: prefix, rdb: one}
-	if err := one.Ping(ctx).Err(); err != nil {
-		one.Close()
+	options.DialTimeout, options.DialerRetries = 5*time.Second, 1 // The default is five attempts.
+	client := redis.NewClient(options)
+	s := &store{address: options.Addr, prefix: prefix, rdb: client}
+	if err := client.Ping(ctx).Err(); err != nil {
+		client.Close()
 		if errors.Is(err, io.EOF) && options.TLSConfig == nil {
-			err = fmt.Errorf("%w: if it wants TLS, say -redis rediss://%s", err, options.Addr)
+			err = fmt.Errorf("%w: if the server requires TLS, pass -redis rediss://%s", err, options.Addr)
 		}
-		return nil, fmt.Errorf("no answer from the Redis at %s: %w", options.Addr, err)
+		return nil, fmt.Errorf("cannot connect to Redis at %s: %w", options.Addr, err)
 	}
-	if info, err := one.Info(ctx, "server").Result(); err == nil && strings.Contains(info, "_mode:sentinel") {
-		one.Close()
-		return nil, fmt.Errorf("%s is a Sentinel: ask it for the master with redis-cli SENTINEL get-master-addr-by-name NAME", options.Addr)
+	if info, err := client.Info(ctx, "server").Result(); err == nil && strings.Contains(info, "_mode:sentinel") {
+		client.Close()
+		return nil, fmt.Errorf("%s is a Sentinel; find the master with redis-cli SENTINEL get-master-addr-by-name NAME", options.Addr)
 	}
-	if info, err := one.Info(ctx, "cluster").Result(); err == nil && strings.Contains(info, "cluster_enabled:1") {
-		one.Close()
+	if info, err := client.Info(ctx, "cluster").Result(); err == nil && strings.Contains(info, "cluster_enabled:1") {
+		client.Close()
 		s.rdb = redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{options.Addr},
 			Username: options.Username, Password: options.Password, TLSConfig: options.TLSConfig})
 	}
@@ -63,32 +61,31 @@ func open(ctx context.Context, address, prefix string) (*store, error) {
 }
 
 func (s *store) close() {
-	_ = s.engine.Close(context.Background()) // it holds nothing
+	_ = s.engine.Close(context.Background()) // It holds no leases.
 	s.rdb.Close()
 }
 
-// askers is how many keys are asked about at the same time.
-const askers = 16
+// inspectConcurrency is how many keys are inspected at the same time.
+const inspectConcurrency = 16
 
-// locks finds the locks whose key begins with beginning, in the order of their keys. It goes over the names of all keys,
-// with SCAN, in small steps between which Redis serves others. What is no lock of latchkit's is left out. With an error it returns
-// those that were found all the same.
-func (s *store) locks(ctx context.Context, beginning string) ([]core.Info, error) {
-	names, failure := s.names(ctx, escapeGlob(s.prefix+beginning)+"*")
+// locks returns the locks whose key begins with pattern, sorted by key, and skips other data. After an
+// error it still returns those that it found.
+func (s *store) locks(ctx context.Context, pattern string) ([]core.Info, error) {
+	names, failure := s.scanAll(ctx, escapeGlob(s.prefix+pattern)+"*")
 	if failure != nil {
-		failure = fmt.Errorf("look for keys: %w", failure)
+		failure = fmt.Errorf("scan keys: %w", failure)
 	}
 	var mu sync.Mutex
 	var all []core.Info
 	var wg sync.WaitGroup
-	unasked := make(chan string)
-	for range askers {
+	pending := make(chan string)
+	for range inspectConcurrency {
 		wg.Go(func() {
-			for name := range unasked {
+			for name := range pending {
 				info, err := s.engine.Inspect(ctx, strings.TrimPrefix(name, s.prefix))
 				mu.Lock()
 				switch {
-				case errors.Is(err, core.ErrConflict): // other data
+				case errors.Is(err, core.ErrConflict): // The key is not a lock.
 				case err != nil:
 					failure = err
 				case (info.Held || info.Completed) && !info.Foreign:
@@ -99,18 +96,18 @@ func (s *store) locks(ctx context.Context, beginning string) ([]core.Info, error
 		})
 	}
 	for _, name := range names {
-		if !strings.Contains(name, companion) && name != s.prefix {
-			unasked <- name
+		if !strings.Contains(name, driver.ReservedPrefix) && name != s.prefix {
+			pending <- name
 		}
 	}
-	close(unasked)
+	close(pending)
 	wg.Wait()
 	slices.SortFunc(all, func(a, b core.Info) int { return strings.Compare(a.Key, b.Key) })
 	return all, failure
 }
 
-// names returns the names of the keys that match pattern, in their order.
-func (s *store) names(ctx context.Context, pattern string) ([]string, error) {
+// scanAll returns the sorted Redis keys that match a glob pattern, on all masters.
+func (s *store) scanAll(ctx context.Context, pattern string) ([]string, error) {
 	if cluster, ok := s.rdb.(*redis.ClusterClient); ok {
 		var mu sync.Mutex
 		var all []string
@@ -140,13 +137,13 @@ func (s *store) scan(ctx context.Context, node redis.Cmdable, pattern string) (n
 	}
 }
 
-// unique takes out what SCAN has told twice.
+// unique sorts names and removes the duplicates that SCAN may return.
 func unique(names []string) []string {
 	slices.Sort(names)
 	return slices.Compact(names)
 }
 
-// escapeGlob has MATCH take text as it is.
+// escapeGlob makes MATCH take text literally.
 func escapeGlob(text string) string { return globs.Replace(text) }
 
 var globs = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`, `^`, `\^`)

@@ -1,13 +1,13 @@
-// Keeps the page current: it asks for itself again and puts the new main in the place of the old. So the server alone
-// knows how a lease is written, and no key is ever put together with markup here.
+// Keeps the page current by fetching it again and replacing <main>. Only the server renders, so this
+// script never combines a key with markup.
 "use strict";
 const live = document.getElementById("live");
-const words = live.querySelector("[role=status]");
-let answered = new Date();
+const statusText = live.querySelector("[role=status]");
+let lastResponse = new Date();
 
-function say(state, text) {
+function showStatus(state, text) {
   live.className = "quiet " + state;
-  if (words.textContent !== text) words.textContent = text;
+  if (statusText.textContent !== text) statusText.textContent = text;
 }
 
 async function refresh() {
@@ -16,9 +16,9 @@ async function refresh() {
   });
   if (!reply.ok) throw new Error("status " + reply.status);
   const next = new DOMParser().parseFromString(await reply.text(), "text/html").querySelector("main");
-  if (!next) throw new Error("another page");
-  answered = new Date();
-  // Somebody who is about to copy a key keeps what is marked.
+  if (!next) throw new Error("unexpected page");
+  lastResponse = new Date();
+  // Keep the selection of a user who is about to copy a key.
   if (getSelection().isCollapsed) document.querySelector("main").replaceWith(next);
 }
 
@@ -26,9 +26,9 @@ async function run() {
   while (!document.hidden) {
     try {
       await refresh();
-      say("on", getSelection().isCollapsed ? "Live" : "Paused while text is selected");
+      showStatus("on", getSelection().isCollapsed ? "Live" : "Paused while text is selected");
     } catch (error) {
-      say("off", "No answer since " + answered.toISOString().slice(11, 19) + " UTC.");
+      showStatus("off", "No response since " + lastResponse.toISOString().slice(11, 19) + " UTC.");
     }
     await new Promise((done) => setTimeout(done, 1000));
   }

@@ -20,12 +20,12 @@ import (
 	"time"
 )
 
-// Pictures is the environment variable that names the folder for screenshots. Without it Start skips the test: a browser
-// is large and slow.
+// Pictures is the environment variable that names the directory for screenshots. Start skips the test
+// if it is not set, because a browser is large and slow.
 const Pictures = "LATCHKIT_UI"
 
-// limit is for how long the browser may think about one thing.
-const limit = time.Minute
+// timeout limits each command and each wait.
+const timeout = time.Minute
 
 // Browser is a running Chromium.
 type Browser struct {
@@ -61,12 +61,13 @@ func Start(t *testing.T) *Browser {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var words bytes.Buffer
-	// The sandbox cannot be had as root or in most containers. The pages are our own.
+	var stderr bytes.Buffer
+	// The sandbox is unavailable as root and in most containers. The pages are our own.
 	cmd := exec.Command(path, "--headless", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--hide-scrollbars",
+		"--disable-background-networking", "--disable-component-update", "--disable-sync", "--disable-quic",
 		"--no-first-run", "--log-level=3", "--remote-debugging-pipe", "--user-data-dir="+t.TempDir(), "about:blank")
 	cmd.ExtraFiles = []*os.File{toBrowser, fromBrowser} // 3 and 4, as it expects
-	cmd.Stderr = &words
+	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -79,9 +80,9 @@ func Start(t *testing.T) *Browser {
 		in.Close()
 		<-b.gone
 		out.Close()
-		_ = cmd.Wait() // how it ends is no concern of the test
+		_ = cmd.Wait() // The exit status does not matter.
 		if t.Failed() {
-			t.Logf("the browser said:\n%s", words.String())
+			t.Logf("the browser said:\n%s", stderr.String())
 		}
 	})
 	return b
@@ -96,7 +97,7 @@ func executable() string {
 	return ""
 }
 
-// listen hands out what the browser says: answers to those who wait for them, events to their page.
+// listen passes replies to their callers and events to their pages.
 func (b *Browser) listen(out io.Reader) {
 	defer close(b.gone)
 	for in := bufio.NewReader(out); ; {
@@ -115,19 +116,19 @@ func (b *Browser) listen(out io.Reader) {
 			continue
 		}
 		b.mu.Lock()
-		if answered := b.waiting[message.ID]; answered != nil {
+		if replies := b.waiting[message.ID]; replies != nil {
 			delete(b.waiting, message.ID)
-			answered <- message.reply
+			replies <- message.reply
 		} else if p := b.pages[message.SessionID]; p != nil {
-			p.hear(message.Method, message.Params)
+			p.recordEventLocked(message.Method, message.Params)
 		}
 		b.mu.Unlock()
 	}
 }
 
-// call sends a command and waits for its answer.
+// call sends a command and waits for its reply.
 func (b *Browser) call(session, method string, params any) (json.RawMessage, error) {
-	answered := make(chan reply, 1)
+	replies := make(chan reply, 1)
 	b.mu.Lock()
 	b.last++
 	command := map[string]any{"id": b.last, "method": method}
@@ -139,7 +140,7 @@ func (b *Browser) call(session, method string, params any) (json.RawMessage, err
 	}
 	text, err := json.Marshal(command)
 	if err == nil {
-		b.waiting[b.last] = answered
+		b.waiting[b.last] = replies
 		_, err = b.in.Write(append(text, 0))
 	}
 	b.mu.Unlock()
@@ -147,19 +148,19 @@ func (b *Browser) call(session, method string, params any) (json.RawMessage, err
 		return nil, err
 	}
 	select {
-	case r := <-answered:
+	case r := <-replies:
 		if r.Error != nil {
 			return nil, fmt.Errorf("%s: %s", method, r.Error.Message)
 		}
 		return r.Result, nil
 	case <-b.gone:
 		return nil, errors.New("the browser is gone")
-	case <-time.After(limit):
-		return nil, fmt.Errorf("%s: no answer within %v", method, limit)
+	case <-time.After(timeout):
+		return nil, fmt.Errorf("%s: no reply within %v", method, timeout)
 	}
 }
 
-// View is how somebody looks at a page.
+// View is the device and the settings with which a page is opened.
 type View struct {
 	Width, Height int
 	Phone         bool
@@ -218,7 +219,7 @@ func (p *Page) do(method string, params any) (result object) {
 	return result
 }
 
-// Eval returns the value of an expression of JavaScript on the page.
+// Eval returns the value of a JavaScript expression on the page.
 func (p *Page) Eval(expression string) any {
 	p.t.Helper()
 	result := p.do("Runtime.evaluate", object{"expression": expression, "returnByValue": true, "awaitPromise": true})
@@ -231,7 +232,7 @@ func (p *Page) Eval(expression string) any {
 // Want waits until an expression is true.
 func (p *Page) Want(condition string) {
 	p.t.Helper()
-	for deadline := time.Now().Add(limit); p.Eval(condition) != true; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); p.Eval(condition) != true; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
 			p.t.Fatalf("%s did not come true; the page is\n%v", condition, p.Eval("document.documentElement.innerText"))
 		}
@@ -251,23 +252,23 @@ func (p *Page) Screenshot(name string) {
 	}
 }
 
-// Complaints are the errors that the browser has logged: of scripts, of what the page's policy forbids, of what could
-// not be fetched.
+// Complaints returns the errors that the browser has logged: script errors, policy violations and
+// failed requests.
 func (p *Page) Complaints() []string {
 	p.browser.mu.Lock()
 	defer p.browser.mu.Unlock()
 	return append([]string(nil), p.complaints...)
 }
 
-// hear is told an event of the page, under the browser's mutex.
-func (p *Page) hear(method string, params json.RawMessage) {
+// recordEventLocked records an event of the page. The browser's mutex must be held.
+func (p *Page) recordEventLocked(method string, params json.RawMessage) {
 	switch method {
 	case "Runtime.exceptionThrown", "Page.javascriptDialogOpening":
 		p.complaints = append(p.complaints, method+": "+string(params))
 	case "Log.entryAdded":
-		var said struct{ Entry struct{ Level, Text string } }
-		if json.Unmarshal(params, &said) == nil && said.Entry.Level == "error" {
-			p.complaints = append(p.complaints, said.Entry.Text)
+		var event struct{ Entry struct{ Level, Text string } }
+		if json.Unmarshal(params, &event) == nil && event.Entry.Level == "error" {
+			p.complaints = append(p.complaints, event.Entry.Text)
 		}
 	}
 }
