@@ -58,7 +58,7 @@ func (h *debugHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 
-	view := h.snapshot(r.URL.Query().Get("q"))
+	view := h.search(r.URL.Query().Get("q"))
 	var err error
 	if wantsJSON(r) {
 		header.Set("Content-Type", "application/json")

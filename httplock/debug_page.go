@@ -26,6 +26,9 @@ const (
 	maxRows = 500
 	// maxTextBytes limits labels and other text on the page.
 	maxTextBytes = 512
+	// maxKeyBytes is enough for the longest key of a request with its operation, so that it can be
+	// copied whole.
+	maxKeyBytes = 5 << 10
 )
 
 // debugPage is parsed on first use, so the linker can drop html/template from programs without it.

@@ -5,8 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"html"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -173,13 +176,14 @@ func TestDebugJSON(t *testing.T) {
 	if l := all.Losses[0]; l.Key != "gone" || l.Reason != "forced" || l.At.IsZero() || l.Label != "web-1" || l.Request != tracetest.TraceID {
 		t.Errorf("%+v", l)
 	}
+	listedWaiter := all.Waiting[0].Line[0].Request // Only ten of the twelve are listed.
 	if all = getJSON(t, h, "/?q=night"); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Waiting)+len(all.Losses) != 0 {
 		t.Errorf("filtered: %+v", all)
 	}
 	if all = getJSON(t, h, "/?q="+tracetest.TraceID); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Losses) != 1 {
 		t.Errorf("what the request has: %+v", all)
 	}
-	if all = getJSON(t, h, "/?q="+waiterTrace(1)); len(all.Leases)+len(all.Losses) != 0 || len(all.Waiting) != 1 {
+	if all = getJSON(t, h, "/?q="+listedWaiter); len(all.Leases)+len(all.Losses) != 0 || len(all.Waiting) != 1 {
 		t.Errorf("what the request waits for: %+v", all)
 	}
 }
@@ -241,7 +245,7 @@ func TestDebugEscapes(t *testing.T) {
 			t.Errorf("%q is on the page unescaped", raw)
 		}
 	}
-	for _, shown := range []string{"&lt;script&gt;alert(1)", `a\nb\tc`, `\xff\xfe\x00`, `\u202egnp.exe`, "שלום:42", "long/lo…"} {
+	for _, shown := range []string{"&lt;script&gt;alert(1)", `a\nb\tc`, `\xff\xfe\x00`, `\xe2\x80\xaegnp.exe`, "שלום:42", strings.Repeat("long/", 400)} {
 		if !strings.Contains(body, shown) {
 			t.Errorf("no %q", shown)
 		}
@@ -251,6 +255,29 @@ func TestDebugEscapes(t *testing.T) {
 	}
 	if n := len(body); n > 200_000 {
 		t.Errorf("%d bytes", n)
+	}
+}
+
+func TestDebugSearch_PastedKeys(t *testing.T) {
+	const joined = `user\:7:Idempotency-Key\:8e03`
+	locks := debugLocks(t, core.Local())
+	for _, key := range []string{joined, `user\:70:Idempotency-Key\:1`, "bin:\xfe", "bin:\xff"} {
+		taken(t, locks, key)
+	}
+	h := httplock.DebugHandler(locks)
+
+	for want, queries := range map[string][]string{
+		joined:       {joined, strconv.Quote(joined), "p:" + joined, strconv.Quote("p:" + joined), `user\\:7:Idem`, "user:7"},
+		`"bin:\xff"`: {`"bin:\xff"`, `bin:\xff`, `"p:bin:\xff"`},
+	} {
+		for _, query := range queries {
+			if got := getJSON(t, h, "/?q="+url.QueryEscape(query)).Leases; len(got) != 1 || got[0].Key != want {
+				t.Errorf("%s finds %+v, want %s", query, got, want)
+			}
+		}
+	}
+	if body := page(t, h, "/", browser).Body.String(); !strings.Contains(html.UnescapeString(body), "<bdi>"+strconv.Quote(joined)+"</bdi>") {
+		t.Errorf("the page does not have the key as lockctl prints it: %s", body)
 	}
 }
 

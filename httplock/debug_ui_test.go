@@ -19,6 +19,7 @@ import (
 var views = map[string]browsertest.View{
 	"desktop-light": {Width: 1280, Height: 900},
 	"desktop-dark":  {Width: 1280, Height: 900, Dark: true},
+	"laptop":        {Width: 970, Height: 700},
 	"phone-light":   {Width: 390, Height: 844, Phone: true},
 	"phone-dark":    {Width: 390, Height: 844, Phone: true, Dark: true},
 }
@@ -33,6 +34,7 @@ func busyLocks(t *testing.T) *core.Locks {
 	taken(t, locks, "sku:4711", core.WithShared(), core.WithLabel("stock-7c9f/1"))
 	taken(t, locks, "report:daily", core.WithoutRenewal(), core.WithTTL(time.Hour), core.WithLabel("scheduler-0/17"))
 	taken(t, locks, "mailer", core.WithLimit(3), core.WithLabel("mailer-55d8/1"))
+	taken(t, locks, core.JoinKey("user:7", "Idempotency-Key:8e03978e-40d5-43e8-bc93-6894a57f9324"), core.WithLabel("checkoutservice7c9f/1"))
 	wait(t, locks, "order:42", 3)
 	wait(t, locks, "report:daily", 1)
 	for i := range 3 {
@@ -75,6 +77,13 @@ func TestDebugInABrowser(t *testing.T) {
 			}
 			if got := p.Eval("document.scripts.length + document.images.length + document.querySelectorAll('[onmouseover]').length"); got != 1.0 {
 				t.Errorf("%s, %s: %v elements that run or fetch something, want our own script", name, look, got)
+			}
+			const brokenLabels = "[...document.querySelectorAll('.label bdi')].filter(e => e.offsetHeight > 30).length"
+			if got := p.Eval(brokenLabels); name != "hostile" && got != 0.0 {
+				t.Errorf("%s, %s: %v labels are broken across lines", name, look, got)
+			}
+			if p.Eval("[...document.querySelectorAll('section')].some(e => e.scrollWidth > e.clientWidth)") == true {
+				t.Errorf("%s, %s: a table is cut off", name, look)
 			}
 			if bad := p.Complaints(); len(bad) > 0 {
 				t.Errorf("%s, %s: the browser complains: %s", name, look, strings.Join(bad, "\n"))
@@ -144,7 +153,7 @@ func TestDebugWithoutScriptsInABrowser(t *testing.T) {
 	b := browsertest.Start(t)
 	p := b.Open(t, serve(t, httplock.DebugHandler(busyLocks(t))), browsertest.View{Width: 1280, Height: 900, NoScript: true})
 	p.Screenshot("noscript.png")
-	keys := fmt.Sprint(p.Eval("[...document.querySelectorAll('section:first-of-type .key code')].map(e => e.innerText).sort().join(' ')"))
+	keys := fmt.Sprint(p.Eval("[...document.querySelectorAll('section:first-of-type .key code')].map(e => e.innerText).filter(key => !key.includes('user')).sort().join(' ')"))
 	if want := []string{"mailer", "order:42", "report:daily", "sku:4711"}; !slices.Equal(strings.Fields(keys), want) {
 		t.Errorf("keys %s", keys)
 	}

@@ -3,8 +3,11 @@ package httplock
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/plain"
@@ -21,8 +24,25 @@ type debugView struct {
 	Breakers []debugBreaker `json:"breakers"`
 }
 
+// debugKey is a key after WithDebugKeys.
+type debugKey struct {
+	Key    string `json:"key"`
+	Quoted bool   `json:"quoted,omitempty"` // the key is not UTF-8, so Key is in quoted notation
+
+	raw string
+}
+
+func (h *debugHandler) key(key string) debugKey {
+	raw := h.show(key)
+	data := plain.KeyData(raw)
+	return debugKey{Key: data, Quoted: data != raw, raw: raw}
+}
+
+// Notation returns the key as lockctl prints it.
+func (k debugKey) Notation() string { return plain.Key(plain.Shorten(k.raw, maxKeyBytes)) }
+
 type debugLease struct {
-	Key       string    `json:"key"`
+	debugKey
 	Kind      string    `json:"kind"`
 	Label     string    `json:"label"`
 	Request   string    `json:"request,omitempty"` // trace ID
@@ -36,7 +56,7 @@ type debugLease struct {
 }
 
 type debugWaiting struct {
-	Key   string    `json:"key"`
+	debugKey
 	Count int       `json:"count"`
 	Since time.Time `json:"since"`
 	Age   seconds   `json:"age"`
@@ -52,7 +72,7 @@ type debugWaiter struct {
 }
 
 type debugLoss struct {
-	Key     string    `json:"key"`
+	debugKey
 	Kind    string    `json:"kind"`
 	Label   string    `json:"label"`
 	Request string    `json:"request,omitempty"`
@@ -76,37 +96,78 @@ func (s seconds) MarshalJSON() ([]byte, error) {
 	return fmt.Appendf(nil, "%.3f", time.Duration(s).Seconds()), nil
 }
 
-// snapshot returns the rows whose displayed key, label or trace ID contains query.
-func (h *debugHandler) snapshot(query string) *debugView {
+// debugFilter reports whether a row is shown. texts are its labels and trace IDs.
+type debugFilter func(key debugKey, texts ...string) bool
+
+// search returns the rows whose displayed key, label or trace ID contains query. A key may be pasted
+// in any notation.
+func (h *debugHandler) search(query string) *debugView {
+	terms := plain.ParseKey(query)
+	v := h.snapshot(func(key debugKey, texts ...string) bool {
+		all := key.raw + "\n" + strings.Join(texts, "\n")
+		return slices.ContainsFunc(terms, func(term string) bool {
+			return strings.Contains(all, term) || plain.HasPart(key.raw, term)
+		})
+	})
+
+	// A key from redis-cli begins with the prefix, which the page does not know.
+	if query != "" && len(v.Leases)+len(v.Waiting)+len(v.Losses) == 0 {
+		v = h.snapshot(func(key debugKey, _ ...string) bool {
+			return slices.ContainsFunc(terms, func(term string) bool { return isPrefixed(term, key.raw) })
+		})
+	}
+	v.Query = query
+	return v
+}
+
+// isPrefixed reports whether name is key behind a prefix that ends in a separator.
+func isPrefixed(name, key string) bool {
+	prefix, ok := strings.CutSuffix(name, key)
+	last, _ := utf8.DecodeLastRuneInString(prefix)
+	return ok && key != "" && !unicode.IsLetter(last) && !unicode.IsDigit(last)
+}
+
+func (h *debugHandler) snapshot(matches debugFilter) *debugView {
 	now := time.Now()
-	v := &debugView{At: now, Process: process(), Query: query,
-		Leases: []debugLease{}, Waiting: []debugWaiting{}, Losses: []debugLoss{}, Breakers: []debugBreaker{}}
-	matches := func(texts ...string) bool { return strings.Contains(strings.Join(texts, "\n"), query) }
+	v := &debugView{
+		At: now, Process: process(),
+		Leases: []debugLease{}, Waiting: []debugWaiting{}, Losses: []debugLoss{}, Breakers: []debugBreaker{},
+	}
+
 	for _, l := range h.locks.Leases() {
-		if key, request := h.show(l.Key), plain.Request(l.Note); matches(key, l.Label, request) {
-			v.Leases = append(v.Leases, debugLease{Key: key, Kind: l.Kind.String(), Label: l.Label, Request: request, Since: l.Since,
-				Age: seconds(now.Sub(l.Since)), Remaining: seconds(l.Remaining), Fence: l.Fence, Count: l.Count,
-				Renewed: l.Renewed, Degraded: l.Degraded})
+		if key, request := h.key(l.Key), plain.Request(l.Note); matches(key, l.Label, request) {
+			v.Leases = append(v.Leases, debugLease{
+				debugKey: key, Kind: l.Kind.String(), Label: l.Label, Request: request,
+				Since: l.Since, Age: seconds(now.Sub(l.Since)), Remaining: seconds(l.Remaining),
+				Fence: l.Fence, Count: l.Count, Renewed: l.Renewed, Degraded: l.Degraded,
+			})
 		}
 	}
+
 	for _, w := range h.locks.Waiting() {
-		waiting := debugWaiting{Key: h.show(w.Key), Count: w.Count, Since: w.Since, Age: seconds(now.Sub(w.Since))}
-		found := matches(waiting.Key)
-		for _, c := range w.Line {
-			request := plain.Request(c.Note)
-			found = found || matches(c.Label, request)
-			waiting.Line = append(waiting.Line, debugWaiter{Label: c.Label, Request: request, Since: c.Since, Age: seconds(now.Sub(c.Since))})
+		waiting := debugWaiting{debugKey: h.key(w.Key), Count: w.Count, Since: w.Since, Age: seconds(now.Sub(w.Since))}
+		var texts []string
+		for _, waiter := range w.Line {
+			request := plain.Request(waiter.Note)
+			texts = append(texts, waiter.Label, request)
+			waiting.Line = append(waiting.Line, debugWaiter{
+				Label: waiter.Label, Request: request, Since: waiter.Since, Age: seconds(now.Sub(waiter.Since)),
+			})
 		}
-		if found {
+		if matches(waiting.debugKey, texts...) {
 			v.Waiting = append(v.Waiting, waiting)
 		}
 	}
+
 	for _, l := range h.locks.Losses() {
-		if key, request := h.show(l.Key), plain.Request(l.Note); matches(key, l.Label, request) {
-			v.Losses = append(v.Losses, debugLoss{Key: key, Kind: l.Kind.String(), Label: l.Label, Request: request, Fence: l.Fence, At: l.At,
-				Held: seconds(l.Age()), Reason: l.Reason})
+		if key, request := h.key(l.Key), plain.Request(l.Note); matches(key, l.Label, request) {
+			v.Losses = append(v.Losses, debugLoss{
+				debugKey: key, Kind: l.Kind.String(), Label: l.Label, Request: request,
+				Fence: l.Fence, At: l.At, Held: seconds(l.Age()), Reason: l.Reason,
+			})
 		}
 	}
+
 	for _, b := range h.locks.Breakers() {
 		v.Breakers = append(v.Breakers, describeBreaker(b))
 	}

@@ -85,7 +85,7 @@ func TestList(t *testing.T) {
 		}
 		for i, pattern := range []string{
 			`^KEY +KIND +HOLDER +AGE +LEFT +WAIT +REQUEST$`,
-			`^bad\\n\\x1b\[31m\\xff\* +exclusive +\\x1b\]0;title\\a .* 0 +-$`,
+			`^"bad\\n\\x1b\[31m\\xff\*" +exclusive +\\x1b\]0;title\\a .* 0 +-$`,
 			`^done +done +web-1/4711 .* [0-9.]+ s `,
 			`^order:42 +exclusive +web-1/4711 .* s +[01] +` + tracetest.TraceID + `$`,
 			`^stock:7 +shared +web-1/4711 \+2 `,
@@ -150,7 +150,7 @@ func TestShowAndForce(t *testing.T) {
 		const next = "a3ce929d0e0e47364bf92f3577b34da6"
 		stop := startWaiter(t, rdb, "order:\n42", core.WithLabel("web-2/\x1b815"), core.WithTracer(tracetest.Note("00-"+next+"-00f067aa0ba902b7-01")))
 		out, err := lockctl(t, addr, "", "show", `order:\n42`)
-		for _, want := range []string{`key      order:\n42`, "state    held, exclusive", "waiting  at least 1\n",
+		for _, want := range []string{`key      "order:\n42"`, "state    held, exclusive", "waiting  at least 1\n",
 			"holder   web-1/4711\nrequest  " + tracetest.TraceID + "\nsince ", "waiter   web-2/\\x1b815\nrequest  " + next + "\nsince "} {
 			if err != nil || !strings.Contains(out, want) {
 				t.Errorf("%v, no %q in\n%s", err, want, out)
@@ -162,7 +162,7 @@ func TestShowAndForce(t *testing.T) {
 			shown.Line[0].Label != "web-2/\x1b815" || shown.Line[0].Request != next || time.Since(shown.Line[0].Since) > time.Minute {
 			t.Errorf("%v\n%s", err, out)
 		}
-		if out, _ := lockctl(t, addr, "", "-prefix", "", "show", `order:\n42`); !strings.Contains(out, ` -prefix shop: show 'order:\n42'`) {
+		if out, _ := lockctl(t, addr, "", "-prefix", "", "show", `order:\n42`); !strings.Contains(out, ` -prefix shop: show "order:\n42"`) {
 			t.Errorf("no hint with the prefix: %s", out)
 		}
 		stop()
@@ -287,7 +287,7 @@ func TestShow_SimilarKeys(t *testing.T) {
 		}
 		var shown entry
 		out, _ = lockctl(t, addr, "", "-json", "show", "order:42")
-		if err := json.Unmarshal([]byte(out), &shown); err != nil || len(shown.Similar) != 3 || shown.Similar[2] != (hint{"shop:", "orders:42", "web-1/4711", true}) {
+		if err := json.Unmarshal([]byte(out), &shown); err != nil || len(shown.Similar) != 3 || shown.Similar[2] != (hint{Prefix: "shop:", jsonKey: jsonKey{Key: "orders:42"}, Label: "web-1/4711", Completed: true}) {
 			t.Errorf("%v\n%s", err, out)
 		}
 		if out, _ := lockctl(t, addr, "", "show", "42"); strings.Count(out, ":42   #") != 4 {
@@ -306,7 +306,7 @@ func TestForce_NamesTheCooldownKey(t *testing.T) {
 		const operation = "POST /orders/:order/pay order:42"
 		payment := take(t, locks, operation)
 		take(t, locks, "order:42")
-		want := "lockctl -redis " + addr + " -prefix shop: show '" + operation + "'   # held by web-1/4711\n"
+		want := "lockctl -redis " + addr + " -prefix shop: show \"" + operation + "\"   # held by web-1/4711\n"
 		if out, err := lockctl(t, addr, "", "-yes", "force", "order:42"); err != nil || !strings.HasPrefix(out, "order:42: free\n") ||
 			!strings.HasSuffix(out, "done:\n\n  "+want) {
 			t.Errorf("%v\n%s", err, out)
@@ -320,7 +320,7 @@ func TestForce_NamesTheCooldownKey(t *testing.T) {
 				t.Errorf("%s: %v\n%s", word, err, out)
 			}
 		}
-		if out, err := lockctl(t, addr, "", "-yes", "force", operation); err != nil || out != operation+": free\n" {
+		if out, err := lockctl(t, addr, "", "-yes", "force", operation); err != nil || out != `"`+operation+`"`+": free\n" {
 			t.Errorf("%v\n%s", err, out)
 		}
 	})
@@ -392,7 +392,7 @@ func TestUsageShowsNoPassword(t *testing.T) {
 
 func TestUsageErrors(t *testing.T) {
 	for _, args := range [][]string{
-		{}, {"list"}, {"show"}, {"show", "a", "b"}, {"force", ""}, {"ls", "a", "b"}, {"show", `a\q`}, {"-every", "1ms", "watch"}, {"-x", "ls"},
+		{}, {"list"}, {"show"}, {"show", "a", "b"}, {"force", ""}, {"ls", "a", "b"}, {"-every", "1ms", "watch"}, {"-x", "ls"},
 	} {
 		if out, err := lockctl(t, "127.0.0.1:1", "", args...); !errors.Is(err, errUsage) || !strings.Contains(out, "lockctl [flags] ls") {
 			t.Errorf("%v: %v\n%s", args, err, out)
@@ -460,6 +460,7 @@ func TestNoRedis(t *testing.T) {
 
 // A server without TLS never replies to a handshake. That must cost one timeout, not five.
 func TestRedisWithoutTLS(t *testing.T) {
+	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0") // the system accepts for it
 	if err != nil {
 		t.Fatal(err)
@@ -501,15 +502,15 @@ func TestTablesFit(t *testing.T) {
 	info := core.Info{Key: long + "end", Held: true, Holders: []core.Holder{{Label: strings.Repeat("host", 30), Note: string(tracetest.Request)}}}
 	for _, width := range []int{80, 120} {
 		var out bytes.Buffer
-		if err := printTable(&out, [][]string{columns, row(info)}, width); err != nil {
+		if err := printTable(&out, [][]string{columns, row(info)}, width, 0); err != nil {
 			t.Fatal(err)
 		}
 		for line := range strings.Lines(out.String()) {
-			if n := utf8.RuneCountInString(strings.TrimSpace(line)); n > width {
+			if n := utf8.RuneCountInString(strings.TrimSpace(line)); n > width && line != info.Key+"\n" {
 				t.Errorf("%d columns of %d: %s", n, width, line)
 			}
 		}
-		if !strings.Contains(out.String(), "…") || !strings.Contains(out.String(), "end ") {
+		if !strings.Contains(out.String(), "…") || !strings.Contains(out.String(), info.Key+"\n") {
 			t.Error(out.String())
 		}
 	}

@@ -5,21 +5,29 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"os"
-	"os/exec"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
-	"unicode/utf8"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/plain"
 )
 
+// jsonKey is a key in JSON output.
+type jsonKey struct {
+	Key    string `json:"key"`
+	Quoted bool   `json:"quoted,omitempty"` // the key is not UTF-8, so Key is in quoted notation
+}
+
+func newJSONKey(key string) jsonKey {
+	data := plain.KeyData(key)
+	return jsonKey{Key: data, Quoted: data != key}
+}
+
 // entry is a lock in JSON output.
 type entry struct {
-	Key       string   `json:"key"`
+	jsonKey
 	Held      bool     `json:"held"`
 	Completed bool     `json:"completed"`
 	Foreign   bool     `json:"foreign"`
@@ -45,7 +53,7 @@ type waiter struct {
 }
 
 func describe(info core.Info, similar []hint) entry {
-	e := entry{Key: info.Key, Held: info.Held, Completed: info.Completed, Foreign: info.Foreign, Kind: info.Kind.String(),
+	e := entry{jsonKey: newJSONKey(info.Key), Held: info.Held, Completed: info.Completed, Foreign: info.Foreign, Kind: info.Kind.String(),
 		Waiters: info.Waiters, Answer: info.Answer, Holders: []holder{}, Similar: similar}
 	for _, h := range info.Holders {
 		shown := holder{Label: h.Label, Request: plain.Request(h.Note), Remaining: h.Remaining.Seconds()}
@@ -62,9 +70,9 @@ func describe(info core.Info, similar []hint) entry {
 
 var columns = []string{"KEY", "KIND", "HOLDER", "AGE", "LEFT", "WAIT", "REQUEST"}
 
-// printLocks prints a table, limited to maxRows rows if that is above 0. Only in a terminal are
+// printLocks prints a table, limited to maxLines lines if that is above 0. Only in a terminal are
 // columns shortened.
-func printLocks(out io.Writer, all []core.Info, maxRows int) error {
+func printLocks(out io.Writer, all []core.Info, maxLines int) error {
 	if len(all) == 0 {
 		_, err := fmt.Fprintln(out, "no locks")
 		return err
@@ -73,20 +81,12 @@ func printLocks(out io.Writer, all []core.Info, maxRows int) error {
 	for _, info := range all {
 		rows = append(rows, row(info))
 	}
-	left := 0
-	if maxRows > 0 && len(all) > most {
-		left = len(all) - maxRows
-		rows = rows[:maxRows+1]
-	}
+
 	width := math.MaxInt
 	if isTerminal(out) {
 		width, _ = terminalSize()
 	}
-	if err := printTable(out, rows, width); err != nil || left == 0 {
-		return err
-	}
-	_, err := fmt.Fprintf(out, "… and %d more\n", left)
-	return err
+	return printTable(out, rows, width, maxLines)
 }
 
 func row(info core.Info) []string {
@@ -103,7 +103,7 @@ func row(info core.Info) []string {
 	if more := len(info.Holders) - 1; more > 0 {
 		label += fmt.Sprintf(" +%d", more)
 	}
-	return []string{plain.Text(info.Key, 0), kind, label, age(first.Since), plain.Duration(first.Remaining), waiters(info),
+	return []string{plain.Key(info.Key), kind, label, age(first.Since), plain.Duration(first.Remaining), waiters(info),
 		cmp.Or(plain.Request(first.Note), "-")}
 }
 
@@ -123,7 +123,7 @@ func waiters(info core.Info) string {
 
 // printLock prints all that is known about one key.
 func printLock(out io.Writer, info core.Info) error {
-	lines := [][2]string{{"key", plain.Text(info.Key, 0)}, {"state", state(info)}}
+	lines := [][2]string{{"key", plain.Key(info.Key)}, {"state", state(info)}}
 	if info.Answer > 0 {
 		lines = append(lines, [2]string{"stored", fmt.Sprintf("%d bytes, replayed to retries", info.Answer)})
 	}
@@ -203,17 +203,17 @@ func (c *command) printHints(hints []hint) error {
 	for _, h := range hints {
 		command := c.invocation
 		if h.Prefix != "" {
-			command += "-prefix " + shellQuote(h.Prefix) + " "
+			command += "-prefix " + shellQuote(plain.KeyData(h.Prefix)) + " "
 		}
 		command += "show "
-		if strings.HasPrefix(h.Key, "-") {
+		if strings.HasPrefix(h.key, "-") {
 			command += "-- " // Otherwise the key is parsed as a flag.
 		}
 		who := "held by "
 		if h.Completed {
 			who = "done by "
 		}
-		if _, err := fmt.Fprintf(c.out, "  %s   # %s\n", command+shellQuote(h.Key), who+plain.Text(h.Label, 0)); err != nil {
+		if _, err := fmt.Fprintf(c.out, "  %s   # %s\n", command+plain.Key(h.key), who+plain.Text(h.Label, 0)); err != nil {
 			return err
 		}
 	}
@@ -222,78 +222,10 @@ func (c *command) printHints(hints []hint) error {
 
 // shellQuote quotes text for a shell.
 func shellQuote(text string) string {
-	text = plain.Text(text, 0)
 	if strings.IndexFunc(text, func(r rune) bool {
 		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(":/._-@%+=,", r)
 	}) < 0 {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
-}
-
-// printTable prints rows within width if it can. It shortens requests, then keys, then holders.
-func printTable(out io.Writer, rows [][]string, width int) error {
-	const gap, shortest = 2, 12
-	widths := make([]int, len(rows[0]))
-	for _, r := range rows {
-		for i, cell := range r {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
-		}
-	}
-	total := gap * (len(widths) - 1)
-	for _, w := range widths {
-		total += w
-	}
-	for _, column := range []int{6, 0, 2} {
-		spare := max(0, min(total-width, widths[column]-shortest))
-		widths[column] -= spare
-		total -= spare
-	}
-	for _, r := range rows {
-		var line strings.Builder
-		for i, cell := range r {
-			cell = shorten(cell, widths[i])
-			pad := strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell))
-			if i >= 3 && i <= 5 { // numbers
-				line.WriteString(pad + cell)
-			} else {
-				line.WriteString(cell + pad)
-			}
-			line.WriteString(strings.Repeat(" ", gap))
-		}
-		if _, err := fmt.Fprintln(out, strings.TrimRight(line.String(), " ")); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// shorten cuts the middle out of text, because both ends say the most.
-func shorten(text string, length int) string {
-	runes := []rune(text)
-	if len(runes) <= length {
-		return text
-	}
-	head := length / 2
-	return string(runes[:head]) + "…" + string(runes[len(runes)-(length-head-1):])
-}
-
-func isTerminal(out io.Writer) bool {
-	file, ok := out.(*os.File)
-	if !ok {
-		return false
-	}
-	info, err := file.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}
-
-// terminalSize gets the size from stty, which works on every Unix. The default is 100 by 30.
-func terminalSize() (width, height int) {
-	stty := exec.Command("stty", "size")
-	stty.Stdin = os.Stdin
-	text, err := stty.Output()
-	if _, scanned := fmt.Sscan(string(text), &height, &width); err != nil || scanned != nil || width < 1 {
-		return 100, 30
-	}
-	return width, height
 }

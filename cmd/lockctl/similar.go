@@ -11,10 +11,12 @@ import (
 
 // hint is a held or completed key that the user may have meant.
 type hint struct {
-	Prefix    string `json:"prefix"`
-	Key       string `json:"key"`
+	Prefix string `json:"prefix"`
+	jsonKey
 	Label     string `json:"label"`
 	Completed bool   `json:"completed"`
+
+	key string // the raw key
 }
 
 const (
@@ -28,17 +30,21 @@ const (
 func (s *store) findSimilar(ctx context.Context, key string) (found []hint) {
 	ctx, cancel := context.WithTimeout(ctx, hintTimeout)
 	defer cancel()
+
 	_, value := lastWords(key)
 	names, _ := s.scanAll(ctx, "*"+escapeGlob(value))
 	if len(names) == 0 {
 		return nil
 	}
-	auxiliaryKeys, _ := s.scanAll(ctx, "*"+driver.ReservedPrefix+"*") // A prefix has one while there are waiters, and for a week after a release.
+
+	// A prefix has one while there are waiters, and for a week after a release.
+	auxiliaryKeys, _ := s.scanAll(ctx, "*"+driver.ReservedPrefix+"*")
 	engine, err := core.New(core.Redis(s.rdb))
 	if err != nil {
 		return nil
 	}
 	defer engine.Close(context.Background())
+
 	for _, name := range names {
 		if len(found) == maxHints {
 			break
@@ -46,9 +52,10 @@ func (s *store) findSimilar(ctx context.Context, key string) (found []hint) {
 		if name == s.prefix+key || strings.Contains(name, driver.ReservedPrefix) || !isSimilar(name, key) {
 			continue
 		}
-		if info, err := engine.Inspect(ctx, name); err == nil && (info.Held || info.Completed) && !info.Foreign {
+		if info, err := engine.Inspect(ctx, name); err == nil && !isFree(info) && !info.Foreign {
 			prefix := s.prefixOf(name, auxiliaryKeys)
-			found = append(found, hint{prefix, strings.TrimPrefix(name, prefix), info.Holders[0].Label, info.Completed})
+			key := strings.TrimPrefix(name, prefix)
+			found = append(found, hint{Prefix: prefix, jsonKey: newJSONKey(key), key: key, Label: info.Holders[0].Label, Completed: info.Completed})
 		}
 	}
 	return found

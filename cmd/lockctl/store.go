@@ -1,19 +1,20 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"sync"
-	"time"
+	"unicode"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/plain"
 )
 
 // store is a Redis client and an engine that is used only to inspect and release locks.
@@ -24,40 +25,22 @@ type store struct {
 	engine  *core.Locks
 }
 
-// open connects to the server at address, or to its whole Cluster if it is part of one.
-func open(ctx context.Context, address, prefix string) (*store, error) {
-	options := &redis.Options{Addr: address}
-	if strings.ContainsAny(address, "/@") {
-		var err error
-		if options, err = redis.ParseURL(address); err != nil {
-			return nil, errors.New("-redis: not a valid Redis URL") // The parser's error may contain the password.
-		}
-	}
-	options.DialTimeout, options.DialerRetries = 5*time.Second, 1 // The default is five attempts.
-	client := redis.NewClient(options)
-	s := &store{address: options.Addr, prefix: prefix, rdb: client}
-	if err := client.Ping(ctx).Err(); err != nil {
-		client.Close()
-		if errors.Is(err, io.EOF) && options.TLSConfig == nil {
-			err = fmt.Errorf("%w: if the server requires TLS, pass -redis rediss://%s", err, options.Addr)
-		}
-		return nil, fmt.Errorf("cannot connect to Redis at %s: %w", options.Addr, err)
-	}
-	if info, err := client.Info(ctx, "server").Result(); err == nil && strings.Contains(info, "_mode:sentinel") {
-		client.Close()
-		return nil, fmt.Errorf("%s is a Sentinel; find the master with redis-cli SENTINEL get-master-addr-by-name NAME", options.Addr)
-	}
-	if info, err := client.Info(ctx, "cluster").Result(); err == nil && strings.Contains(info, "cluster_enabled:1") {
-		client.Close()
-		s.rdb = redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{options.Addr},
-			Username: options.Username, Password: options.Password, TLSConfig: options.TLSConfig})
-	}
-	var err error
-	if s.engine, err = core.New(core.Redis(s.rdb), core.WithPrefix(prefix)); err != nil {
-		s.rdb.Close()
+func open(ctx context.Context, conn connection, prefix string) (*store, error) {
+	options, err := conn.options()
+	if err != nil {
 		return nil, err
 	}
-	return s, nil
+	rdb, err := connect(ctx, options)
+	if err != nil {
+		return nil, err
+	}
+
+	engine, err := core.New(core.Redis(rdb), core.WithPrefix(prefix))
+	if err != nil {
+		rdb.Close()
+		return nil, err
+	}
+	return &store{address: options.Addr, prefix: prefix, rdb: rdb, engine: engine}, nil
 }
 
 func (s *store) close() {
@@ -65,45 +48,94 @@ func (s *store) close() {
 	s.rdb.Close()
 }
 
-// inspectConcurrency is how many keys are inspected at the same time.
-const inspectConcurrency = 16
-
-// locks returns the locks whose key begins with pattern, sorted by key, and skips other data. After an
-// error it still returns those that it found.
-func (s *store) locks(ctx context.Context, pattern string) ([]core.Info, error) {
-	names, failure := s.scanAll(ctx, escapeGlob(s.prefix+pattern)+"*")
-	if failure != nil {
-		failure = fmt.Errorf("scan keys: %w", failure)
+// inspect is Inspect with one retry. Inspect allows 2 s, which a distant server can use up while
+// the connection is being set up.
+func (s *store) inspect(ctx context.Context, key string) (core.Info, error) {
+	info, err := s.engine.Inspect(ctx, key)
+	if errors.Is(err, core.ErrUnavailable) {
+		return s.engine.Inspect(ctx, key)
 	}
-	var mu sync.Mutex
-	var all []core.Info
+	return info, err
+}
+
+// locks returns the locks that match pasted text, sorted by key. After an error it still returns
+// those that it found.
+func (s *store) locks(ctx context.Context, text string) ([]core.Info, error) {
+	starts := plain.ParseKey(text)
+	stripped := s.withoutPrefix(starts)
+	names, scanErr := s.scanAll(ctx, escapeGlob(s.prefix)+"*"+commonWord(slices.Concat(starts, stripped))+"*")
+	if scanErr != nil {
+		scanErr = fmt.Errorf("scan keys: %w", scanErr)
+	}
+
+	keys := s.matchingKeys(names, starts)
+	if len(keys) == 0 {
+		keys = s.matchingKeys(names, stripped)
+	}
+	all, err := s.inspectAll(ctx, keys)
+	return all, cmp.Or(err, scanErr)
+}
+
+// commonWord returns a long run of letters and digits that all texts contain, so that Redis can
+// filter the keys without knowing how they are escaped.
+func commonWord(texts []string) (longest string) {
+	isSeparator := func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+	for word := range strings.FieldsFuncSeq(texts[0], isSeparator) {
+		isInAll := !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(text, word) })
+		if isInAll && len(word) > len(longest) {
+			longest = word
+		}
+	}
+	return longest
+}
+
+// matchingKeys returns the lock keys among Redis keys that begin with one of starts or have it as a
+// part.
+func (s *store) matchingKeys(names, starts []string) (keys []string) {
+	for _, name := range names {
+		key := strings.TrimPrefix(name, s.prefix)
+		matches := func(start string) bool { return strings.HasPrefix(key, start) || plain.HasPart(key, start) }
+		if key != "" && !strings.Contains(key, driver.ReservedPrefix) && slices.ContainsFunc(starts, matches) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// inspectConcurrency is how many keys are inspected at the same time.
+const inspectConcurrency = 64
+
+// inspectAll returns those of keys that are latchkit's locks, sorted by key, and the last error.
+func (s *store) inspectAll(ctx context.Context, keys []string) (locks []core.Info, failure error) {
+	var mu sync.Mutex // guards locks and failure
 	var wg sync.WaitGroup
 	pending := make(chan string)
-	for range inspectConcurrency {
+	for range min(len(keys), inspectConcurrency) {
 		wg.Go(func() {
-			for name := range pending {
-				info, err := s.engine.Inspect(ctx, strings.TrimPrefix(name, s.prefix))
+			for key := range pending {
+				info, err := s.inspect(ctx, key)
+
 				mu.Lock()
 				switch {
 				case errors.Is(err, core.ErrConflict): // The key is not a lock.
 				case err != nil:
 					failure = err
-				case (info.Held || info.Completed) && !info.Foreign:
-					all = append(all, info)
+				case !isFree(info) && !info.Foreign:
+					locks = append(locks, info)
 				}
 				mu.Unlock()
 			}
 		})
 	}
-	for _, name := range names {
-		if !strings.Contains(name, driver.ReservedPrefix) && name != s.prefix {
-			pending <- name
-		}
+
+	for _, key := range keys {
+		pending <- key
 	}
 	close(pending)
 	wg.Wait()
-	slices.SortFunc(all, func(a, b core.Info) int { return strings.Compare(a.Key, b.Key) })
-	return all, failure
+
+	slices.SortFunc(locks, func(a, b core.Info) int { return strings.Compare(a.Key, b.Key) })
+	return locks, failure
 }
 
 // scanAll returns the sorted Redis keys that match a glob pattern, on all masters.
@@ -124,10 +156,13 @@ func (s *store) scanAll(ctx context.Context, pattern string) ([]string, error) {
 	return unique(names), err
 }
 
+// scanCount keeps each SCAN at about a millisecond of server time, and the round trips few.
+const scanCount = 2000
+
 func (s *store) scan(ctx context.Context, node redis.Cmdable, pattern string) (names []string, err error) {
 	for cursor := uint64(0); ; {
 		var page []string
-		if page, cursor, err = node.Scan(ctx, cursor, pattern, 500).Result(); err != nil {
+		if page, cursor, err = node.Scan(ctx, cursor, pattern, scanCount).Result(); err != nil {
 			return names, err
 		}
 		names = append(names, page...)

@@ -103,3 +103,16 @@ func unescape(text string) string {
 	}
 	return string(decoded)
 }
+
+// HasPart reports whether key is a joined key with the given part, which is written without the
+// escapes of core.JoinKey: `user\:7:cart\:3` has the parts "user:7" and "cart:3", but not "user:70".
+// A part that ends in a colon stands for all values of that name.
+func HasPart(key, part string) bool {
+	if !strings.Contains(key, `\:`) {
+		return false
+	}
+
+	// A space separates an operation from its key.
+	flatten := strings.NewReplacer(`\`, "", " ", ":").Replace
+	return strings.Contains(":"+flatten(key)+":", ":"+strings.TrimSuffix(flatten(part), ":")+":")
+}

@@ -3,7 +3,6 @@
 package plain
 
 import (
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -65,26 +64,4 @@ func Request(note string) string {
 		note = parts[1]
 	}
 	return Text(note, 0)
-}
-
-// Read is the opposite of Text: people type a key as they see it.
-func Read(text string) (string, error) {
-	var quoted strings.Builder
-	quoted.WriteByte('"')
-	for i := 0; i < len(text); i++ {
-		switch {
-		case text[i] == '"':
-			quoted.WriteByte('\\')
-		case text[i] == '\\' && i+1 < len(text):
-			quoted.WriteByte('\\')
-			i++
-		}
-		quoted.WriteByte(text[i])
-	}
-	quoted.WriteByte('"')
-	s, err := strconv.Unquote(quoted.String())
-	if err != nil {
-		return "", fmt.Errorf("%s: a backslash begins an escape, as in a Go string: write it twice, and in a shell put the key into single quotes", text)
-	}
-	return s, nil
 }

@@ -30,25 +30,6 @@ func TestText(t *testing.T) {
 	}
 }
 
-func FuzzReadIsTheOppositeOfText(f *testing.F) {
-	for _, s := range []string{"", "order:42", "\\", `"`, `\"`, `a\n"`, "a\n\x00\xff\u202eש"} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, s string) {
-		if got, err := Read(Text(s, 0)); err != nil || got != s {
-			t.Errorf("%q: got %q, %v by way of %s", s, got, err, Text(s, 0))
-		}
-	})
-}
-
-func TestReadRefuses(t *testing.T) {
-	for _, text := range []string{`\`, `a\q`, "a\nb"} {
-		if got, err := Read(text); err == nil || !strings.Contains(err.Error(), "single quotes") {
-			t.Errorf("%q is read as %q", text, got)
-		}
-	}
-}
-
 func TestRequest(t *testing.T) {
 	for note, want := range map[string]string{
 		"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01": "4bf92f3577b34da6a3ce929d0e0e4736",
