@@ -29,7 +29,8 @@ func (r *RedLock) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 // voteUntilSettled repeats a vote for a short time while its outcome is about to change: after a
 // split vote, or while nodes are being enrolled. It reports whether it voted more than once.
 func (r *RedLock) voteUntilSettled(ctx context.Context, h driver.Hold) (v votes, repeated bool) {
-	v = r.vote(ctx, h)
+	deadline := callDeadline()
+	v = r.vote(ctx, h, deadline)
 	end := time.Now().Add(min(r.nodeTimeout, DefaultNodeTimeout))
 
 	probed := false
@@ -45,23 +46,26 @@ func (r *RedLock) voteUntilSettled(ctx context.Context, h driver.Hold) (v votes,
 			}
 		}
 
+		if time.Until(deadline) < time.Since(v.start)+backoff {
+			break // another vote would time out
+		}
 		time.Sleep(backoff)
-		v, repeated = r.vote(ctx, h), true
+		v, repeated = r.vote(ctx, h, deadline), true
 	}
 	return v, repeated
 }
 
 // vote requests h from all nodes once.
-func (r *RedLock) vote(ctx context.Context, h driver.Hold) votes {
+func (r *RedLock) vote(ctx context.Context, h driver.Hold, deadline time.Time) votes {
 	v := newVotes()
-	v.broadcast = r.broadcast(h.Owner, r.timeoutFor(h), func(n *nodeState) reply { return r.acquireAt(ctx, n, h) })
+	v.broadcast = r.broadcast(h.Owner, r.timeoutFor(h, deadline), func(n *nodeState) reply { return r.acquireAt(ctx, n, h) })
 	v.collect()
 	if len(v.fences) < r.quorum {
 		v.err = v.failure(h)
 		return v
 	}
 
-	v.fence, v.ahead, v.err = r.chooseFence(ctx, h, &v)
+	v.fence, v.ahead, v.err = r.chooseFence(ctx, h, &v, deadline)
 	if v.err != nil {
 		return v
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -13,15 +14,17 @@ import (
 // decide it, and followUp deals with the others.
 type broadcast struct {
 	*RedLock
-	owner   string
-	timer   *time.Timer
-	replies []reply  // by node; readable only once received
-	arrived chan int // the indexes of the nodes that have replied
+	owner    string
+	timer    *time.Timer
+	replies  []reply       // by node; readable only once received
+	arrived  chan int      // the indexes of the nodes that have replied
+	finished atomic.Uint32 // the same as a bit set
 
 	// Used only by the goroutine that started the broadcast.
-	received   [maxNodes]bool
-	pending    int  // nodes whose reply has not been received
-	othersWait bool // some node has waiters for the key
+	received      [maxNodes]bool
+	pending       int  // nodes whose reply has not been received
+	othersWait    bool // some node has waiters for the key
+	resultDropped bool // some node stored a completion without its result
 }
 
 // reply is one node's result of a broadcast.
@@ -44,7 +47,7 @@ func (r *RedLock) broadcast(owner string, timeout time.Duration, call func(n *no
 	b := &broadcast{
 		RedLock: r,
 		owner:   owner,
-		timer:   time.NewTimer(min(timeout, driver.TripLimit/2)),
+		timer:   time.NewTimer(timeout),
 		replies: make([]reply, len(r.nodes)),
 		arrived: make(chan int, len(r.nodes)),
 		pending: len(r.nodes),
@@ -54,7 +57,7 @@ func (r *RedLock) broadcast(owner string, timeout time.Duration, call func(n *no
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for i, n := range r.nodes {
-		if !n.enqueue(owner, func() { b.callNode(i, call) }) {
+		if n.isSaturated() || !n.enqueue(owner, func() { b.callNode(i, call) }) {
 			b.replies[i].err = errOverloaded
 			b.arrived <- i
 		}
@@ -65,9 +68,8 @@ func (r *RedLock) broadcast(owner string, timeout time.Duration, call func(n *no
 func (b *broadcast) callNode(i int, call func(n *nodeState) reply) {
 	n := b.nodes[i]
 	reply := call(n)
-	if !isUnavailable(reply.err) {
-		n.missedVote.Store(false)
-	}
+	b.finished.Or(1 << i)
+	n.observe(reply.err)
 
 	b.replies[i] = reply
 	b.arrived <- i
@@ -76,8 +78,15 @@ func (b *broadcast) callNode(i int, call func(n *nodeState) reply) {
 	}
 }
 
-// timeoutFor returns how long a broadcast about h waits for a node.
-func (r *RedLock) timeoutFor(h driver.Hold) time.Duration { return min(r.nodeTimeout, h.TTL/4) }
+// abandonPending records that the broadcast no longer waits for the nodes that have not replied.
+func (b *broadcast) abandonPending() {
+	finished := b.finished.Load()
+	for i, n := range b.nodes {
+		if finished&(1<<i) == 0 {
+			n.abandon()
+		}
+	}
+}
 
 // next waits for another reply. It returns nil if all nodes have replied or the time is up, and
 // must not be called again after that.
@@ -134,6 +143,8 @@ func (b *broadcast) followUp(matches func(err error) bool, action func(n *nodeSt
 // awaitMajority counts the nodes that had the hold and those that had lost it, until the outcome
 // is certain. It returns an error unless a majority had the hold.
 func (b *broadcast) awaitMajority() (held, lost int, err error) {
+	defer b.abandonPending()
+
 	lossErr := driver.ErrGone
 	for {
 		reply := b.next()
@@ -145,6 +156,9 @@ func (b *broadcast) awaitMajority() (held, lost int, err error) {
 		switch {
 		case reply.err == nil:
 			held++
+		case errors.Is(reply.err, driver.ErrResultDropped):
+			held++
+			b.resultDropped = true
 		case errors.Is(reply.err, driver.ErrTaken):
 			lost++
 			lossErr = driver.ErrTaken

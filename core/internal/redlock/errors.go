@@ -10,7 +10,7 @@ import (
 
 var (
 	// ErrForgot means that a node has lost its data and has not been enrolled since.
-	ErrForgot = fmt.Errorf("%w: the node has lost its data", driver.ErrUnavailable)
+	ErrForgot = fmt.Errorf("%w: the node has lost its data", driver.ErrInconclusive)
 
 	errUnidentified = fmt.Errorf("%w: %w", driver.ErrUnsent, ErrForgot)
 	errNoReply      = fmt.Errorf("%w: no reply in time", driver.ErrUnavailable)
@@ -27,15 +27,20 @@ func isRefusal(err error) bool     { return errors.Is(err, driver.ErrNotAcquired
 func isUnavailable(err error) bool { return errors.Is(err, driver.ErrUnavailable) }
 
 // permanentErrors do not go away with a retry.
-var permanentErrors = []error{driver.ErrConflict, driver.ErrDenied, driver.ErrClosed}
+var permanentErrors = []error{driver.ErrConflict, driver.ErrDenied, driver.ErrClosed, driver.ErrInvalidOption}
 
 // noMajorityError explains a broadcast that found neither a majority nor a holder. If one permanent
-// error alone prevents a majority, it returns that error.
+// error alone prevents a majority, it returns that error. The result is an outage only if the
+// nodes that are known to be down prevent a majority by themselves.
 func (b *broadcast) noMajorityError() error {
 	var errs nodeErrors
+	down := 0
 	for i, reply := range b.snapshot() {
 		if reply.err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", b.nodes[i].Name(), reply.err))
+		}
+		if isUnavailable(reply.err) && b.nodes[i].isDown() {
+			down++
 		}
 	}
 
@@ -44,6 +49,9 @@ func (b *broadcast) noMajorityError() error {
 		if b.preventsMajority(len(same)) {
 			return same[0]
 		}
+	}
+	if !b.preventsMajority(down) {
+		return driver.Inconclusive(errs)
 	}
 	return errs
 }

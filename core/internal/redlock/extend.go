@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
 )
@@ -13,15 +14,15 @@ func (r *RedLock) Extend(ctx context.Context, h driver.Hold) (driver.Grant, erro
 	if err := r.checkSupported(h); err != nil {
 		return driver.Grant{}, err
 	}
-	return driver.Grant{Fence: h.Fence}, r.extend(ctx, withSignature(h))
+	return driver.Grant{Fence: h.Fence}, r.extend(ctx, withSignature(h), callDeadline())
 }
 
-func (r *RedLock) extend(ctx context.Context, h driver.Hold) error {
+func (r *RedLock) extend(ctx context.Context, h driver.Hold, deadline time.Time) error {
 	r.startProbe(probeInterval)
 	h.Turn = ""
 
 	confirmed, decided := false, make(chan struct{})
-	b := r.broadcast(h.Owner, r.timeoutFor(h), func(n *nodeState) (result reply) {
+	b := r.broadcast(h.Owner, r.timeoutFor(h, deadline), func(n *nodeState) (result reply) {
 		result.grant, result.err = n.Extend(ctx, h)
 		if errors.Is(result.err, driver.ErrLost) {
 			// This is not a followUp, because the repair must run before a release that is queued

@@ -29,7 +29,7 @@ const maxSkew = 250 * time.Millisecond
 //
 // A node that loses its data also loses its tokens. The quarantine makes up for that, unless
 // another node's clock is ahead by more than the quarantine lasts.
-func (r *RedLock) chooseFence(ctx context.Context, h driver.Hold, v *votes) (fence int64, ahead bool, err error) {
+func (r *RedLock) chooseFence(ctx context.Context, h driver.Hold, v *votes, deadline time.Time) (fence int64, ahead bool, err error) {
 	fence = slices.Max(v.fences)
 	lowest := slices.Min(v.fences)
 	tolerance := min(maxSkew, h.TTL/2).Microseconds()
@@ -57,7 +57,7 @@ func (r *RedLock) chooseFence(ctx context.Context, h driver.Hold, v *votes) (fen
 	}
 
 	h.Fence = fence
-	err = r.extend(ctx, h)
+	err = r.extend(ctx, h, deadline)
 	if errors.Is(err, driver.ErrLost) { // a ForceRelease came in between
 		err = &driver.NotAcquiredError{Key: h.Key.Name, RetryAfter: r.nodeTimeout}
 	}

@@ -17,7 +17,7 @@ func (r *RedLock) Inspect(ctx context.Context, key driver.Key) (driver.Info, err
 		return info, r.configErr
 	}
 
-	b := r.broadcast(driver.NewOwner(), r.nodeTimeout, func(n *nodeState) (result reply) {
+	b := r.broadcast(driver.NewOwner(), r.timeout(), func(n *nodeState) (result reply) {
 		result.details = &details{}
 		if result.memory, result.err = n.Recall(ctx); result.err == nil {
 			result.info, result.err = n.Inspect(ctx, key)
@@ -107,12 +107,13 @@ func (r *RedLock) ForceRelease(ctx context.Context, key driver.Key) error {
 		return r.configErr
 	}
 
-	placeholder := withSignature(driver.Hold{Key: key, Owner: driver.NewOwner(), TTL: 4 * r.nodeTimeout, Since: time.Now(), Label: "redlock"})
+	timeout, deadline := r.timeout(), time.Now().Add(driver.TripLimit)
+	placeholder := withSignature(driver.Hold{Key: key, Owner: driver.NewOwner(), TTL: 4 * timeout, Since: time.Now(), Label: "redlock"})
 	_, fastest := r.clockRange()
 	placeholder.Fence = fastest + min(2*time.Second, r.maxTTL).Microseconds() // a quarantine must outlast the lead
 
 	var cleared atomic.Int32
-	forced := r.broadcast(placeholder.Owner, r.nodeTimeout, func(n *nodeState) reply {
+	forced := r.broadcast(placeholder.Owner, timeout, func(n *nodeState) reply {
 		if _, err := n.Release(ctx, placeholder, driver.After{}); isUnavailable(err) { // delivers the token
 			return reply{err: err}
 		}
@@ -126,7 +127,7 @@ func (r *RedLock) ForceRelease(ctx context.Context, key driver.Key) error {
 	})
 	forced.waitAll()
 
-	r.broadcast(placeholder.Owner, r.nodeTimeout, func(n *nodeState) reply {
+	r.broadcast(placeholder.Owner, min(timeout, time.Until(deadline)), func(n *nodeState) reply {
 		_, err := n.Release(ctx, placeholder, driver.After{})
 		return reply{err: err}
 	}).waitAll()

@@ -4,23 +4,65 @@
 -- A restart or a promotion changes the ID, and so invalidates a marker that was restored from a
 -- snapshot or received from a master.
 --
+-- The ID also changes when a master gets its first replica (redis-cli --rdb is one), and when it
+-- frees its replication backlog. It has lost nothing then. To recognize that, the epoch of an
+-- enrolled node ends in ".<run ID>", which names the server process.
+--
 -- KEYS[1]  the marker: "<replication ID> <epoch> new", or "... enrolled"
 -- KEYS[2]  exists during the quarantine
 -- ARGV[1]  a random name for a new epoch
 -- ARGV[2]  the epoch to enrol, or ""
 -- ARGV[3]  its quarantine in milliseconds
 -- Returns  "<marker> <milliseconds of quarantine left> <seconds> <microseconds>"
-local replid = string.match(redis.call('INFO', 'replication'), 'master_replid:(%x+)')
+local replication = redis.call('INFO', 'replication')
+local replid = string.match(replication, 'master_replid:(%x+)')
 local marker = redis.call('GET', KEYS[1]) or ''
+local markerReplid, epoch, state = string.match(marker, '^(%x+) (%S+) (%a+)$')
 
-if string.sub(marker, 1, #replid) ~= replid then
-  marker = replid .. ' ' .. ARGV[1] .. ' new'
+local function runID()
+  return string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')
+end
+
+-- Reports whether the process that was enrolled has been a master ever since. master_replid2 alone
+-- does not prove that: a promotion sets it, but the first replica afterwards clears it. A master
+-- becomes a replica only by a command, and that shows in the statistics unless they were reset.
+local function keptItsData()
+  local enrolledRun = state == 'enrolled' and string.match(epoch, '%.(%x+)$')
+  if not enrolledRun or enrolledRun ~= runID() or not string.find(replication, 'master_replid2:0+\r') then
+    return false
+  end
+
+  local stats = redis.call('INFO', 'commandstats')
+  -- Redis 6 does not count subcommands, so there any CONFIG may have been a reset.
+  for _, command in ipairs({ 'replicaof', 'slaveof', 'failover', 'config|resetstat', 'config' }) do
+    if string.find(stats, 'cmdstat_' .. command .. ':', 1, true) then
+      return false
+    end
+  end
+  return string.find(stats, 'cmdstat_info:', 1, true) ~= nil -- otherwise the statistics are hidden
+end
+
+if markerReplid ~= replid then
+  if not keptItsData() then
+    epoch, state = ARGV[1], 'new'
+  end
+  marker = table.concat({ replid, epoch, state }, ' ')
   redis.call('SET', KEYS[1], marker)
-elseif marker == replid .. ' ' .. ARGV[2] .. ' new' then
-  marker = replid .. ' ' .. ARGV[2] .. ' enrolled'
+elseif state == 'new' and epoch == ARGV[2] then
+  state = 'enrolled'
+  marker = table.concat({ replid, epoch, state }, ' ')
   redis.call('SET', KEYS[2], '')
   redis.call('PEXPIRE', KEYS[2], ARGV[3]) -- 0 deletes the key
   redis.call('SET', KEYS[1], marker)
+end
+
+-- An older version enrols without the run ID. A server that refuses the write stays usable.
+local run = state == 'enrolled' and not string.find(epoch, '.', 1, true) and runID()
+if run then
+  local bound = table.concat({ replid, epoch .. '.' .. run, state }, ' ')
+  if redis.pcall('SET', KEYS[1], bound).ok then
+    marker = bound
+  end
 end
 
 local clock = redis.call('TIME')

@@ -14,10 +14,10 @@ import (
 // the Acquire that it rolls back, even if the other nodes decided both long ago.
 type nodeState struct {
 	Node
+	health
 	identified  atomic.Bool           // a probe has shown that no other node is the same server
 	probeErr    atomic.Pointer[error] // why the last probe that failed did so
 	clockOffset atomic.Int64          // its clock minus ours, in nanoseconds
-	missedVote  atomic.Bool           // it has not replied since it missed a vote, so no vote waits for it
 
 	quarantinedUntil time.Time // guarded by RedLock.mu
 
@@ -31,6 +31,18 @@ const maxOwners = 10_000
 
 func newNodeState(n Node) *nodeState {
 	return &nodeState{Node: n, queues: map[string][]func(){}, retries: map[string]*time.Timer{}}
+}
+
+// isSaturated reports whether the node is stalled and enough calls wait for it already. Those
+// calls will notice when it recovers.
+func (n *nodeState) isSaturated() bool {
+	if !n.isStalled() {
+		return false
+	}
+
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.queues) > maxStalledOwners
 }
 
 // enqueue runs call after the owner's earlier calls, and cancels the owner's pending retry. It

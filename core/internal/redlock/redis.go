@@ -45,8 +45,15 @@ func Redis(clients []redis.UniversalClient) (nodes []Node) {
 // both are unchanged.
 type redisNode struct {
 	*redisstore.Store
-	name          string
-	healthyMarker atomic.Value // string: the last marker that was enrolled and out of quarantine
+	name    string
+	healthy atomic.Pointer[marker] // the last one that was enrolled and out of quarantine
+}
+
+// marker is the value of markerKey on an enrolled node.
+type marker struct {
+	value       string
+	epoch       string
+	replication string // the line of INFO that shows the marker's replication ID
 }
 
 const (
@@ -62,19 +69,23 @@ func (n *redisNode) Name() string { return n.name }
 
 // Acquire implements [Node].
 func (n *redisNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	healthy := n.healthy.Load()
 	grant, checks, err := n.AcquireAnd(ctx, h, markerCommands)
 	if err != nil {
 		return grant, err
 	}
 
-	replication, marker := checks[0].(*redis.StringCmd).Val(), checks[1].(*redis.StringCmd).Val()
-	replicationID, _, _ := strings.Cut(marker, " ")
-	if marker == n.healthyMarker.Load() && strings.Contains(replication, "master_replid:"+replicationID+"\r") {
+	info, value := checks[0].(*redis.StringCmd).Val(), checks[1].(*redis.StringCmd).Val()
+	if m := n.healthy.Load(); m != nil && value == m.value && strings.Contains(info, m.replication) {
 		return grant, nil
 	}
 
 	memory, err := n.Recall(ctx)
 	switch {
+	case err == nil && healthy != nil && memory.Life == healthy.epoch:
+		// The epoch was healthy before the grant and has not ended, so the node has lost nothing.
+		// Either only its replication ID changed, or a hook renamed the marker for this caller.
+		return grant, nil
 	case memory.Enrolled && memory.Quarantine > 0:
 		return grant, &driver.QuarantineError{RetryAfter: memory.Quarantine}
 	case err == nil, isUnavailable(err):
@@ -90,16 +101,19 @@ func markerCommands() []redis.Cmder {
 }
 
 // Recall implements [Node].
-func (n *redisNode) Recall(ctx context.Context) (Memory, error) { return n.runMarkerScript(ctx, "", 0) }
+func (n *redisNode) Recall(context.Context) (Memory, error) { return n.runMarkerScript("", 0) }
 
 // Enrol implements [Node].
-func (n *redisNode) Enrol(ctx context.Context, seen Memory, quarantine time.Duration) error {
-	_, err := n.runMarkerScript(ctx, seen.Life, quarantine)
+func (n *redisNode) Enrol(_ context.Context, seen Memory, quarantine time.Duration) error {
+	_, err := n.runMarkerScript(seen.Life, quarantine)
 	return err
 }
 
 // runMarkerScript returns the node's state. It first enrols the node if it is in the given epoch.
-func (n *redisNode) runMarkerScript(ctx context.Context, epoch string, quarantine time.Duration) (m Memory, err error) {
+func (n *redisNode) runMarkerScript(epoch string, quarantine time.Duration) (m Memory, err error) {
+	// A node has one marker. A hook that prefixes keys by a tenant in the caller's context must not
+	// give each tenant its own, which no probe would enrol.
+	ctx := context.Background()
 	eval := redis.NewStringCmd(ctx, "EVAL", markerScript, 2, markerKey, quarantineKey, rand.Text(), epoch, quarantine.Milliseconds())
 	if err = n.Do(ctx, eval); err != nil {
 		return m, err
@@ -115,7 +129,11 @@ func (n *redisNode) runMarkerScript(ctx context.Context, epoch string, quarantin
 	m.Clock = time.Unix(seconds, micros*1000)
 
 	if m.Enrolled && m.Quarantine == 0 {
-		n.healthyMarker.Store(m.Server + " " + m.Life + " " + state)
+		n.healthy.Store(&marker{
+			value:       m.Server + " " + m.Life + " " + state,
+			epoch:       m.Life,
+			replication: "master_replid:" + m.Server + "\r",
+		})
 	}
 	return m, nil
 }

@@ -331,9 +331,13 @@ func TestRedis_InvalidNodes(t *testing.T) {
 }
 
 func TestRedis_DocumentedACL(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/redis.md")
-	if err != nil {
-		t.Fatal(err)
+	documented := func(page, pattern string) string {
+		text, err := os.ReadFile("../../../docs/" + page)
+		match := regexp.MustCompile(pattern).FindSubmatch(text)
+		if match == nil {
+			t.Fatalf("%s has no match for %q: %v", page, pattern, err)
+		}
+		return string(match[1])
 	}
 	servers := redistest.StartN(t, 3)
 	allow := func(rights string) {
@@ -341,7 +345,7 @@ func TestRedis_DocumentedACL(t *testing.T) {
 			s.SetUser("locks", strings.Fields(rights)...)
 		}
 	}
-	allow(regexp.MustCompile(`(?m)^ACL SETUSER locks (on .*)$`).FindStringSubmatch(string(page))[1])
+	allow(documented("redis.md", `(?m)^ACL SETUSER locks (on .*)$`))
 	var all []redis.UniversalClient
 	for _, s := range servers {
 		all = append(all, s.NewClient(func(o *redis.Options) { o.Username, o.Password = "locks", "secret" }))
@@ -358,7 +362,7 @@ func TestRedis_DocumentedACL(t *testing.T) {
 	if err := acquire(); !errors.Is(err, driver.ErrDenied) {
 		t.Errorf("got %v", err)
 	}
-	allow(regexp.MustCompile("A node of a RedLock also needs `(.*)`").FindStringSubmatch(string(page))[1])
+	allow(documented("redlock.md", "A node of a RedLock also needs `(.*)`"))
 	eventually(t, acquire)
 }
 

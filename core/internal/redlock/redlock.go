@@ -25,7 +25,7 @@ type Option func(*RedLock)
 func WithNodeTimeout(d time.Duration) Option {
 	return func(r *RedLock) {
 		r.requireRange("WithNodeTimeout", d, time.Millisecond, 10*time.Second, "between 1ms and 10s")
-		r.nodeTimeout = d
+		r.nodeTimeout, r.fixedTimeout = d, true
 	}
 }
 
@@ -46,21 +46,23 @@ func (r *RedLock) requireRange(option string, d, lowest, highest time.Duration, 
 	}
 }
 
-// RedLock is a [driver.Backend], [driver.Inspector], [driver.Checker] and [driver.Reporter].
+// RedLock is a [driver.Backend], [driver.Inspector], [driver.Checker] and [driver.Subscriber].
 type RedLock struct {
 	nodes         []*nodeState
 	quorum        int
 	nodeTimeout   time.Duration
+	fixedTimeout  bool // WithNodeTimeout was given, so the timeout does not adapt to the nodes
 	maxTTL        time.Duration
 	strictRestart bool
 	configErr     error
 
 	lastLostReply atomic.Int64 // when a node last failed to reply to an Acquire, in Unix nanoseconds
+	reporting     atomic.Bool  // reportClocks is running
 
 	mu          sync.Mutex
 	maxFence    int64 // the largest fencing token that this process has handed out
 	lastProbe   *probe
-	subscribers []func(event any)
+	subscribers []*func(event any) // replaced, never modified
 	watches     map[driver.Key][]*watch
 }
 
@@ -143,11 +145,4 @@ func (r *RedLock) Close() error {
 	}
 	wg.Wait()
 	return nil
-}
-
-// Report implements [driver.Reporter].
-func (r *RedLock) Report(notify func(event any)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.subscribers = append(r.subscribers, notify)
 }

@@ -2,7 +2,9 @@ package redlock
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -32,4 +34,38 @@ func TestCheck_InvalidConfiguration(t *testing.T) {
 	if _, err := enrolled(t, five).Acquire(t.Context(), long); !errors.Is(err, driver.ErrInvalidOption) {
 		t.Errorf("a TTL of 2 min: %v", err)
 	}
+}
+
+func TestSubscribe_Cancel(t *testing.T) {
+	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		var events atomic.Int64
+		cancel := r.Subscribe(func(any) { events.Add(1) })
+		<-r.startProbe(0).done
+		synctest.Wait()
+		if n := events.Swap(0); n < int64(len(nodes)) {
+			t.Errorf("%d events for %d nodes", n, len(nodes))
+		}
+
+		cancel()
+		<-r.startProbe(0).done
+		synctest.Wait()
+		if n := events.Load(); n > 0 || len(r.subscribers) > 0 {
+			t.Errorf("%d events and %d subscribers after cancel", n, len(r.subscribers))
+		}
+	})
+}
+
+func TestSubscribe_BlockedSubscriberDelaysNoProbe(t *testing.T) {
+	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		unblock := make(chan struct{})
+		defer close(unblock)
+		r.Subscribe(func(any) { <-unblock })
+		<-r.startProbe(0).done
+
+		nodes[0].loseData()
+		<-r.startProbe(0).done
+		if memory, err := nodes[0].Recall(t.Context()); err != nil || !memory.Enrolled {
+			t.Errorf("got %+v, %v", memory, err)
+		}
+	})
 }

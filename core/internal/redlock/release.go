@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -21,7 +22,7 @@ func (r *RedLock) Release(ctx context.Context, h driver.Hold, after driver.After
 	completes := after.Keep > 0
 	keepUntil := time.Now().Add(after.Keep)
 
-	b := r.broadcast(h.Owner, r.timeoutFor(h), func(n *nodeState) (result reply) {
+	b := r.broadcast(h.Owner, r.timeoutFor(h, callDeadline()), func(n *nodeState) (result reply) {
 		result.othersWait, result.err = n.Release(ctx, h, remainder(after, keepUntil))
 		return result
 	})
@@ -40,12 +41,16 @@ func (r *RedLock) Release(ctx context.Context, h driver.Hold, after driver.After
 	needsRetry := func(nodeErr error) bool {
 		// A node without the hold must still store a completion. And after a lost reply, the
 		// Acquire may reach it later than this release.
-		lackedHold := released && nodeErr != nil
+		lackedHold := released && nodeErr != nil && !errors.Is(nodeErr, driver.ErrResultDropped)
 		return isUnavailable(nodeErr) || lackedHold && (completes || r.lostReplyRecently())
 	}
 	retry := after
 	retry.Late = after.Late || released && completes
 	b.followUp(needsRetry, func(n *nodeState, _ error) { n.retryRelease(ctx, h, retry, keepUntil, 2) })
+
+	if released && b.resultDropped {
+		err = driver.ErrResultDropped
+	}
 	return b.othersWait, err
 }
 
@@ -101,9 +106,14 @@ func (n *nodeState) retryRelease(ctx context.Context, h driver.Hold, after drive
 }
 
 func (r *releaseRetry) attempt(ctx context.Context) {
-	if _, err := r.node.Release(ctx, r.hold, remainder(r.after, r.keepUntil)); !isUnavailable(err) {
-		r.replies--
+	if !r.node.isSaturated() {
+		_, err := r.node.Release(ctx, r.hold, remainder(r.after, r.keepUntil))
+		r.node.observe(err)
+		if !isUnavailable(err) {
+			r.replies--
+		}
 	}
+
 	if r.replies > 0 && time.Now().Before(r.giveUpAt) {
 		r.schedule()
 	}

@@ -1,6 +1,8 @@
 package redlock
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -30,6 +32,31 @@ func TestRelease_CompletionReachesAllNodes(t *testing.T) {
 		var busy *driver.NotAcquiredError
 		if !errors.As(err, &busy) || !busy.Completed || string(busy.Result) != "result" {
 			t.Errorf("got %v", err)
+		}
+	})
+}
+
+// dropsResults is a node that stores completions without their results.
+type dropsResults struct{ Node }
+
+func (d dropsResults) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+	after.Result = nil
+	others, err := d.Node.Release(ctx, h, after)
+	return others, cmp.Or(err, driver.ErrResultDropped)
+}
+
+func TestRelease_DroppedResult(t *testing.T) {
+	bubble(t, func(t *testing.T, _ *RedLock, nodes []*node) {
+		r, h := enrolled(t, []Node{dropsResults{nodes[0]}, dropsResults{nodes[1]}, nodes[2]}), hold("k")
+		mustAcquire(t, r, &h)
+
+		_, err := r.Release(t.Context(), h, driver.After{Keep: time.Minute, Result: []byte("result")})
+		if !errors.Is(err, driver.ErrResultDropped) || errors.Is(err, driver.ErrUnavailable) {
+			t.Errorf("Release: %v", err)
+		}
+		var busy *driver.NotAcquiredError
+		if err := attempt(r); !errors.As(err, &busy) || !busy.Completed {
+			t.Errorf("the next Acquire: %v", err)
 		}
 	})
 }

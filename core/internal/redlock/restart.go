@@ -64,15 +64,17 @@ func (r *RedLock) startProbe(interval time.Duration) *probe {
 	}
 
 	p := &probe{start: time.Now(), done: make(chan struct{})}
+	first := r.lastProbe == nil
 	r.lastProbe = p
 	go func() {
-		defer close(p.done)
-		p.err = r.enrolNodes()
-		r.reportClocks()
+		p.err = r.enrolNodes(first)
 
 		r.mu.Lock()
-		defer r.mu.Unlock()
 		p.finished = true
+		r.mu.Unlock()
+		close(p.done)
+
+		r.reportClocks()
 	}()
 	return p
 }
@@ -83,10 +85,14 @@ func (r *RedLock) startProbe(interval time.Duration) *probe {
 // A first start needs all nodes to be empty, because a hold may live on one that does not reply.
 // They must also be empty at the same moment: otherwise the first could be enrolled and grant a
 // hold before the last is wiped. Two reads that find all of them in the same epochs prove that.
-func (r *RedLock) enrolNodes() error {
+func (r *RedLock) enrolNodes(firstProbe bool) error {
 	var previous []reply
 	for round := 1; ; round++ {
-		replies, empty, err := r.readNodes()
+		timeout := max(r.timeout(), min(4*r.nodeTimeout, maxFixedTimeout))
+		if firstProbe && round == 1 {
+			timeout = driver.TripLimit // it opens the connections, and nothing is known about how long that takes
+		}
+		replies, empty, err := r.readNodes(timeout)
 
 		firstStart := len(empty) == len(r.nodes) && slices.EqualFunc(previous, replies, sameEpoch) && !r.strictRestart
 		if !firstStart && len(empty) > 0 && round < maxProbeRounds {
@@ -115,8 +121,7 @@ func sameEpoch(a, b reply) bool { return a.memory.Life == b.memory.Life }
 
 // readNodes reads the state of all nodes, and returns the indexes of those that are not enrolled.
 // It returns an error if two nodes are the same server, and excludes the second from votes.
-func (r *RedLock) readNodes() (replies []reply, empty []int, err error) {
-	timeout := 4 * r.nodeTimeout // connections may have to be opened
+func (r *RedLock) readNodes(timeout time.Duration) (replies []reply, empty []int, err error) {
 	replies = r.broadcast(driver.NewOwner(), timeout, readNode).waitAll()
 
 	servers := map[string]int{}
@@ -144,28 +149,14 @@ func (r *RedLock) readNodes() (replies []reply, empty []int, err error) {
 	return replies, empty, err
 }
 
-// readNode reads one node's state and measures its clock offset.
+// readNode reads one node's state and measures its distance and its clock offset.
 func readNode(n *nodeState) reply {
 	sent := time.Now()
 	memory, err := n.Recall(context.Background())
 	if err == nil {
-		n.clockOffset.Store(int64(memory.Clock.Sub(sent) - time.Since(sent)/2))
+		took := time.Since(sent)
+		n.recordProbe(took)
+		n.clockOffset.Store(int64(memory.Clock.Sub(sent) - took/2))
 	}
 	return reply{details: &details{memory: memory}, err: err}
-}
-
-// reportClocks sends the nodes' clock offsets to the engines.
-func (r *RedLock) reportClocks() {
-	r.mu.Lock()
-	subscribers := r.subscribers
-	r.mu.Unlock()
-
-	for _, n := range r.nodes {
-		if !n.identified.Load() {
-			continue
-		}
-		for _, notify := range subscribers {
-			notify(driver.ClockOffset{Backend: r.Name(), Node: n.Name(), Offset: time.Duration(n.clockOffset.Load())})
-		}
-	}
 }

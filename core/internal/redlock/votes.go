@@ -32,6 +32,8 @@ func newVotes() votes { return votes{start: time.Now(), slowestClock: math.MaxIn
 
 // collect counts replies until the outcome is certain or the time is up.
 func (v *votes) collect() {
+	defer v.abandonPending()
+
 	for !v.isDecided() {
 		reply := v.next()
 		if reply != nil {
