@@ -22,7 +22,7 @@ func ExampleNew() {
 	// Output:
 }
 
-// The tests of a Backend of one's own.
+// The conformance test of a custom Backend.
 func ExampleRun() {
 	_ = func(t *testing.T) {
 		locktest.Run(t, func(t *testing.T) core.Backend { return core.Local() })

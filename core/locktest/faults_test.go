@@ -17,13 +17,14 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// What a user sees when a store is slow, fails, or loses its answers. Each test has a clock of its own, so none of them takes long.
+// These tests show what a user sees when the backend is slow, fails or loses replies. They run on a
+// fake clock.
 
-// faulty is a store on a network. It has one for each test; New engines over it are processes.
+// faulty is a backend behind an unreliable network. Each engine over it stands for a process.
 type faulty struct {
 	core.Backend
-	latency time.Duration // of each way
-	// before and after see each call on its way there and back. The error that they return is the answer.
+	latency time.Duration // in each direction
+	// before and after run around each call. An error from either replaces its result.
 	before func(call string, h driver.Hold) error
 	after  func(call string, h driver.Hold) error
 	watch  func() (deaf bool)
@@ -35,7 +36,7 @@ func newFaulty() *faulty {
 	return &faulty{Backend: core.Local(), latency: time.Millisecond, before: nothing, after: nothing, watch: func() bool { return false }}
 }
 
-func (f *faulty) trip(call string, h driver.Hold, do func() error) error {
+func (f *faulty) roundTrip(call string, h driver.Hold, do func() error) error {
 	f.calls.Add(1)
 	time.Sleep(f.latency)
 	if err := f.before(call, h); err != nil {
@@ -50,17 +51,17 @@ func (f *faulty) trip(call string, h driver.Hold, do func() error) error {
 }
 
 func (f *faulty) Acquire(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
-	err = f.trip("acquire", h, func() (err error) { grant, err = f.Backend.Acquire(ctx, h); return err })
+	err = f.roundTrip("acquire", h, func() (err error) { grant, err = f.Backend.Acquire(ctx, h); return err })
 	return grant, err
 }
 
 func (f *faulty) Extend(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
-	err = f.trip("extend", h, func() (err error) { grant, err = f.Backend.Extend(ctx, h); return err })
+	err = f.roundTrip("extend", h, func() (err error) { grant, err = f.Backend.Extend(ctx, h); return err })
 	return grant, err
 }
 
 func (f *faulty) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	err = f.trip("release", h, func() (err error) { others, err = f.Backend.Release(ctx, h, after); return err })
+	err = f.roundTrip("release", h, func() (err error) { others, err = f.Backend.Release(ctx, h, after); return err })
 	return others, err
 }
 
@@ -104,66 +105,66 @@ func release(t *testing.T, leases ...*core.Lease) {
 	}
 }
 
-func wants(t *testing.T, err, target error) {
+func wantError(t *testing.T, err, target error) {
 	t.Helper()
 	if !errors.Is(err, target) {
 		t.Fatalf("got error %v, want %v", err, target)
 	}
 }
 
-// takes fails the test when fn takes longer than most.
-func takes(t *testing.T, most time.Duration, fn func()) {
+// wantWithin fails the test if fn wantWithin longer than limit.
+func wantWithin(t *testing.T, limit time.Duration, fn func()) {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	fn()
-	if took := time.Since(began); took > most {
-		t.Errorf("it took %v, want %v at most", took, most)
+	if took := time.Since(start); took > limit {
+		t.Errorf("it took %v, want %v at most", took, limit)
 	}
 }
 
-func TestLostAnswerLeavesNoHolder(t *testing.T) {
+func TestAcquire_LostReplyIsRolledBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
+		backend := newFaulty()
 		lost := false
-		store.after = func(call string, _ driver.Hold) error {
+		backend.after = func(call string, _ driver.Hold) error {
 			if call == "acquire" && !lost {
 				lost = true
 				return driver.ErrUnavailable
 			}
 			return nil
 		}
-		one, two := store.process(t), store.process(t)
-		takes(t, time.Second, func() { release(t, acquire(t, one, "k", core.WithWait(time.Minute))) })
-		takes(t, time.Second, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
+		one, two := backend.process(t), backend.process(t)
+		wantWithin(t, time.Second, func() { release(t, acquire(t, one, "k", core.WithWait(time.Minute))) })
+		wantWithin(t, time.Second, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
 	})
 }
 
-func TestCallersWhoLeaveAtAnyMomentLeaveNothing(t *testing.T) {
+func TestAcquire_CancelledAtAnyMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
+		backend := newFaulty()
 		var extended atomic.Int64
-		store.before = func(call string, _ driver.Hold) error {
+		backend.before = func(call string, _ driver.Hold) error {
 			if call == "extend" {
 				extended.Add(1)
 			}
 			return nil
 		}
-		one, two := store.process(t), store.process(t)
+		one, two := backend.process(t), backend.process(t)
 		for range 1000 {
 			stay := rand.N(8 * time.Millisecond)
 			ctx, cancel := context.WithTimeout(t.Context(), stay)
 			var lease *core.Lease
-			takes(t, stay, func() {
+			wantWithin(t, stay, func() {
 				var err error
 				if lease, err = one.Acquire(ctx, "k", core.WithWait(core.Forever)); err != nil {
-					wants(t, err, context.DeadlineExceeded)
+					wantError(t, err, context.DeadlineExceeded)
 				}
 			})
 			cancel()
-			wants(t, lease.Release(ctx), nil)
-			release(t, acquire(t, one, "k")) // it does not wait, and is not told that somebody has the key
+			wantError(t, lease.Release(ctx), nil)
+			release(t, acquire(t, one, "k")) // it does not wait, and must not be refused
 		}
-		takes(t, 20*time.Millisecond, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
+		wantWithin(t, 20*time.Millisecond, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
 		time.Sleep(time.Minute)
 		if n := extended.Load(); n > 0 {
 			t.Errorf("%d renewals of what nobody holds", n)
@@ -171,17 +172,17 @@ func TestCallersWhoLeaveAtAnyMomentLeaveNothing(t *testing.T) {
 	})
 }
 
-func TestRenewalThatFailsIsRepeatedInTime(t *testing.T) {
+func TestRenewal_RetriedInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
+		backend := newFaulty()
 		var failed atomic.Int64
-		store.before = func(call string, h driver.Hold) error {
+		backend.before = func(call string, h driver.Hold) error {
 			if call == "extend" && h.Key.Name == "order:7" && failed.Add(1) <= 2 {
 				return driver.ErrUnavailable
 			}
 			return nil
 		}
-		locks := store.process(t)
+		locks := backend.process(t)
 		var leases []*core.Lease
 		for i := range 500 {
 			leases = append(leases, acquire(t, locks, fmt.Sprint("order:", i)))
@@ -196,26 +197,26 @@ func TestRenewalThatFailsIsRepeatedInTime(t *testing.T) {
 	})
 }
 
-func TestStoreIsAwayForLongerThanTheTTL(t *testing.T) {
+func TestRenewal_OutageLongerThanTTL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
-		var away atomic.Bool
-		store.before = func(string, driver.Hold) error {
-			if away.Load() {
+		backend := newFaulty()
+		var down atomic.Bool
+		backend.before = func(string, driver.Hold) error {
+			if down.Load() {
 				return driver.ErrUnavailable
 			}
 			return nil
 		}
-		locks := store.process(t)
+		locks := backend.process(t)
 		lease := acquire(t, locks, "k", core.WithTTL(30*time.Second))
-		away.Store(true)
-		takes(t, 30*time.Second, func() { <-lease.Context().Done() })
-		if n := store.calls.Load(); n > 100 {
+		down.Store(true)
+		wantWithin(t, 30*time.Second, func() { <-lease.Context().Done() })
+		if n := backend.calls.Load(); n > 100 {
 			t.Errorf("%d tries to renew one lease", n)
 		}
-		wants(t, context.Cause(lease.Context()), core.ErrLost)
-		wants(t, lease.Release(t.Context()), core.ErrLost)
-		away.Store(false)
+		wantError(t, context.Cause(lease.Context()), core.ErrLost)
+		wantError(t, lease.Release(t.Context()), core.ErrLost)
+		down.Store(false)
 		next := acquire(t, locks, "k", core.WithWait(time.Minute))
 		time.Sleep(5 * time.Minute)
 		if err := context.Cause(next.Context()); err != nil {
@@ -225,100 +226,100 @@ func TestStoreIsAwayForLongerThanTheTTL(t *testing.T) {
 	})
 }
 
-func TestReleaseAtAStoreThatHangs(t *testing.T) {
+func TestRelease_BackendHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
+		backend := newFaulty()
 		var hangs atomic.Bool
 		var extended atomic.Int64
-		store.before = func(call string, _ driver.Hold) error {
+		backend.before = func(call string, _ driver.Hold) error {
 			if call == "extend" {
 				extended.Add(1)
 			}
 			if hangs.Load() {
-				time.Sleep(driver.TripLimit - store.latency)
+				time.Sleep(driver.TripLimit - backend.latency)
 				return driver.ErrUnavailable
 			}
 			return nil
 		}
-		one, two := store.process(t), store.process(t)
+		one, two := backend.process(t), backend.process(t)
 		lease := acquire(t, one, "k", core.WithTTL(time.Hour))
 		hangs.Store(true)
-		takes(t, driver.TripLimit, func() { wants(t, lease.Release(t.Context()), core.ErrUnavailable) })
+		wantWithin(t, driver.TripLimit, func() { wantError(t, lease.Release(t.Context()), core.ErrUnavailable) })
 		time.Sleep(20 * time.Second)
 		hangs.Store(false)
-		takes(t, 30*time.Second, func() { release(t, acquire(t, two, "k", core.WithWait(time.Hour))) })
+		wantWithin(t, 30*time.Second, func() { release(t, acquire(t, two, "k", core.WithWait(time.Hour))) })
 		if extended.Load() > 0 {
 			t.Error("it was renewed after its release")
 		}
 	})
 }
 
-func TestReleaseBeforeTheWaiterListens(t *testing.T) {
+func TestWait_ReleaseBeforeSubscription(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
-		one, two := store.process(t), store.process(t)
+		backend := newFaulty()
+		one, two := backend.process(t), backend.process(t)
 		lease := acquire(t, one, "k")
-		store.watch = func() bool {
+		backend.watch = func() bool {
 			release(t, lease)
 			return false
 		}
-		takes(t, 20*time.Millisecond, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
+		wantWithin(t, 20*time.Millisecond, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
 	})
 }
 
-func TestWaiterThatHearsNothingAsksByItself(t *testing.T) {
+func TestWait_PollsWithoutWakeups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
-		store.watch = func() bool { return true }
-		one, two := store.process(t), store.process(t)
+		backend := newFaulty()
+		backend.watch = func() bool { return true }
+		one, two := backend.process(t), backend.process(t)
 		lease := acquire(t, one, "k")
 		time.AfterFunc(10*time.Second, func() { release(t, lease) })
-		takes(t, 13*time.Second+10*time.Millisecond, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
+		wantWithin(t, 13*time.Second+10*time.Millisecond, func() { release(t, acquire(t, two, "k", core.WithWait(time.Minute))) })
 	})
 }
 
-func TestWaitingCostsNextToNothing(t *testing.T) {
+func TestWait_FewBackendCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
-		one, two := store.process(t), store.process(t)
+		backend := newFaulty()
+		one, two := backend.process(t), backend.process(t)
 		lease := acquire(t, one, "k", core.WithTTL(time.Hour))
 		var wg sync.WaitGroup
 		for range 500 {
 			wg.Go(func() {
 				_, err := two.Acquire(t.Context(), "k", core.WithWait(time.Minute))
 				if !errors.Is(err, core.ErrNotAcquired) {
-					t.Errorf("a wait that is spent: %v", err)
+					t.Errorf("after the wait: %v", err)
 				}
 			})
 		}
-		takes(t, time.Minute+time.Second, wg.Wait)
-		if n := store.calls.Load(); n > 600 {
-			t.Errorf("500 waiters asked %d times in a minute", n)
+		wantWithin(t, time.Minute+time.Second, wg.Wait)
+		if n := backend.calls.Load(); n > 600 {
+			t.Errorf("500 waiters made %d calls in a minute", n)
 		}
 		release(t, lease)
 	})
 }
 
-func TestOneOfSeveralReleasesFails(t *testing.T) {
+func TestAcquireAll_OneReleaseFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
+		backend := newFaulty()
 		var failed atomic.Bool
-		store.before = func(call string, h driver.Hold) error {
+		backend.before = func(call string, h driver.Hold) error {
 			if call == "release" && h.Key.Name == "b" && failed.CompareAndSwap(false, true) {
 				return driver.ErrUnavailable
 			}
 			return nil
 		}
-		one, two := store.process(t), store.process(t)
+		one, two := backend.process(t), backend.process(t)
 		all, err := core.AcquireAll(t.Context(), one, []string{"a", "b", "c"})
-		wants(t, err, nil)
-		wants(t, all.Release(t.Context()), core.ErrUnavailable)
+		wantError(t, err, nil)
+		wantError(t, all.Release(t.Context()), core.ErrUnavailable)
 		release(t, acquire(t, two, "a"), acquire(t, two, "c"))
-		takes(t, time.Second, func() { release(t, acquire(t, two, "b", core.WithWait(time.Minute))) })
+		wantWithin(t, time.Second, func() { release(t, acquire(t, two, "b", core.WithWait(time.Minute))) })
 	})
 }
 
-func TestAThousandComeInTogether(t *testing.T) {
+func TestAcquire_ThousandReadersInParallel(t *testing.T) {
 	for kind, opt := range map[string]core.Option{"readers": core.WithShared(), "permits": core.WithLimit(1000)} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -328,14 +329,14 @@ func TestAThousandComeInTogether(t *testing.T) {
 				for i := range leases {
 					wg.Go(func() { leases[i] = acquire(t, locks, "k", opt) })
 				}
-				takes(t, 10*time.Millisecond, wg.Wait)
+				wantWithin(t, 10*time.Millisecond, wg.Wait)
 				release(t, leases...)
 			})
 		})
 	}
 }
 
-func TestNobodyInheritsWhatAnotherAskedFor(t *testing.T) {
+func TestHandOff_InheritsNoOptions(t *testing.T) {
 	type options = []core.Option
 	for name, c := range map[string]struct {
 		first, next options
@@ -351,16 +352,16 @@ func TestNobodyInheritsWhatAnotherAskedFor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				store := newFaulty()
-				store.latency = 100 * time.Microsecond // near enough for what is handed on inside the process
-				locks := store.process(t, core.WithLabel("own"))
+				backend := newFaulty()
+				backend.latency = 100 * time.Microsecond // near enough for a hand-off
+				locks := backend.process(t, core.WithLabel("own"))
 				first := acquire(t, locks, "k", c.first...)
 				got := make(chan *core.Lease)
 				go func() { got <- acquire(t, locks, "k", append(c.next, core.WithWait(time.Hour))...) }()
 				synctest.Wait()
-				time.Sleep(max(c.held, store.latency))
+				time.Sleep(max(c.held, backend.latency))
 				if c.extended > 0 {
-					wants(t, first.Extend(t.Context(), c.extended), nil)
+					wantError(t, first.Extend(t.Context(), c.extended), nil)
 				}
 				release(t, first)
 				next := <-got
@@ -376,29 +377,29 @@ func TestNobodyInheritsWhatAnotherAskedFor(t *testing.T) {
 	}
 }
 
-func TestShortExtensionsDoNotPostponeRenewal(t *testing.T) {
+func TestExtend_ShortDoesNotPostponeRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lease := acquire(t, newFaulty().process(t), "k", core.WithTTL(30*time.Second))
 		for range 10 {
 			time.Sleep(9 * time.Second)
-			wants(t, lease.Extend(t.Context(), 10*time.Second), nil)
+			wantError(t, lease.Extend(t.Context(), 10*time.Second), nil)
 		}
 		time.Sleep(5 * time.Minute)
 		release(t, lease)
 	})
 }
 
-func TestOptionsServeAgain(t *testing.T) {
+func TestOptions_Reusable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := newFaulty()
-		one, two := store.process(t), store.process(t)
+		backend := newFaulty()
+		one, two := backend.process(t), backend.process(t)
 		lease := acquire(t, one, "k")
 		opts := []core.Option{core.WithWait(3 * time.Second), core.WithTTL(time.Minute)}
 		for range 3 {
-			began := time.Now()
+			start := time.Now()
 			_, err := two.Acquire(t.Context(), "k", opts...)
-			wants(t, err, core.ErrNotAcquired)
-			if took := time.Since(began); took < 3*time.Second || took > 3*time.Second+10*time.Millisecond {
+			wantError(t, err, core.ErrNotAcquired)
+			if took := time.Since(start); took < 3*time.Second || took > 3*time.Second+10*time.Millisecond {
 				t.Errorf("a wait of 3s took %v", took)
 			}
 		}
@@ -406,7 +407,7 @@ func TestOptionsServeAgain(t *testing.T) {
 	})
 }
 
-func TestWaitersAreBounded(t *testing.T) {
+func TestWait_WaitersAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newFaulty().process(t)
 		lease := acquire(t, locks, "k")
@@ -425,7 +426,7 @@ func TestWaitersAreBounded(t *testing.T) {
 		full := heap()
 		for range 20_000 {
 			_, err := locks.Acquire(ctx, "k", core.WithWait(core.Forever))
-			wants(t, err, core.ErrTooManyWaiters)
+			wantError(t, err, core.ErrTooManyWaiters)
 		}
 		if more := heap() - full; more > 1<<20 {
 			t.Errorf("refusing costs %d KB", more>>10)
@@ -437,7 +438,7 @@ func TestWaitersAreBounded(t *testing.T) {
 	})
 }
 
-func TestCooldownsAreForgotten(t *testing.T) {
+func TestComplete_ExpiredCooldownsFreeMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newFaulty().process(t)
 		empty := heap()
@@ -446,7 +447,7 @@ func TestCooldownsAreForgotten(t *testing.T) {
 			wg.Go(func() {
 				for j := range 1000 {
 					lease := acquire(t, locks, fmt.Sprint("order:", i, ":", j))
-					wants(t, lease.Complete(t.Context(), []byte(strings.Repeat("x", 100)), time.Hour), nil)
+					wantError(t, lease.Complete(t.Context(), []byte(strings.Repeat("x", 100)), time.Hour), nil)
 				}
 			})
 		}

@@ -1,0 +1,25 @@
+package locktest
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/latchkit/latchkit/core"
+)
+
+// Run checks that an engine over a custom Backend keeps latchkit's guarantees. It calls newBackend
+// once for each subtest, which must return a Backend whose data no other test uses, and register
+// its cleanup with t. Two engines over that Backend stand for two processes. Subtests of lock modes
+// that the Backend rejects with [core.ErrInvalidOption] are skipped.
+func Run(t *testing.T, newBackend func(t *testing.T) core.Backend) {
+	for _, c := range slices.Concat(basicCases, handOffCases, modeCases, featureCases) {
+		t.Run(c.name, func(t *testing.T) {
+			c.test(&fixture{T: t, backend: newBackend(t)})
+		})
+	}
+}
+
+type testCase struct {
+	name string
+	test func(f *fixture)
+}
