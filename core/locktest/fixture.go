@@ -47,6 +47,7 @@ func (f *fixture) wantBusy(l core.Locker, key string, opts ...core.Option) *core
 		lease.Release(context.Background())
 		f.Fatalf("acquire %q: got a lease while it is held", key)
 	}
+
 	var busy *core.NotAcquiredError
 	if !errors.Is(err, core.ErrNotAcquired) || !errors.As(err, &busy) {
 		f.Fatalf("acquire %q: %v, want ErrNotAcquired", key, err)
@@ -96,6 +97,7 @@ func (f *fixture) requireMode(opts ...core.Option) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.release(lease)
 }
 

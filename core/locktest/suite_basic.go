@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/core/driver"
 )
 
 // basicCases test exclusive locks.
@@ -49,10 +48,12 @@ func testExcludesOthers(f *fixture) {
 			f.Errorf("refusal is %+v, want key k, at most 20 s to wait", busy)
 		}
 	}
+
 	other := f.acquire(two, "other")
 	if lease.Remaining() <= 0 || lease.Remaining() > 20*time.Second || time.Until(lease.Deadline()) > 20*time.Second {
 		f.Errorf("remaining %v of 20 s", lease.Remaining())
 	}
+
 	f.release(other)
 	f.release(lease)
 }
@@ -77,10 +78,12 @@ func testReleaseWithCancelledContext(f *fixture) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	cancel()
 	if err := lease.Release(ctx); err != nil {
 		f.Fatalf("release under a dead context: %v", err)
 	}
+
 	f.release(f.acquire(two, "k"))
 }
 
@@ -95,6 +98,7 @@ func testExpiry(f *fixture) {
 	if lease.Remaining() != 0 {
 		f.Errorf("remaining %v after the loss", lease.Remaining())
 	}
+
 	f.want(lease.Extend(f.Context(), time.Second), core.ErrLost)
 	f.want(lease.Release(f.Context()), core.ErrLost)
 	f.release(f.acquire(one, "k", core.WithWait(5*time.Second)))
@@ -108,6 +112,7 @@ func testReleaseAfterExpiry(f *fixture) {
 	if !errors.Is(err, core.ErrLost) && !errors.Is(err, core.ErrNotHeld) {
 		f.Fatalf("release of an expired lease: %v", err)
 	}
+
 	f.wantBusy(one, "k")
 	f.release(second)
 }
@@ -120,6 +125,7 @@ func testRenewal(f *fixture) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.release(inner) // this must not stop the outer lease's renewal
 	for end := time.Now().Add(2 * ttl); time.Now().Before(end); {
 		f.wantBusy(two, "k")
@@ -128,6 +134,7 @@ func testRenewal(f *fixture) {
 		}
 		time.Sleep(ttl / 20)
 	}
+
 	f.release(lease)
 }
 
@@ -146,6 +153,7 @@ func testExtend(f *fixture) {
 	if r := lease.Remaining(); r < 50*time.Second {
 		f.Errorf("an extension shortened the lease to %v", r)
 	}
+
 	f.want(lease.Extend(f.Context(), time.Millisecond), core.ErrInvalidOption)
 	f.release(lease)
 }
@@ -162,6 +170,7 @@ func testExtendAfterRelease(f *fixture) {
 			}
 		})
 	}
+
 	f.release(lease)
 	wg.Wait()
 	f.want(lease.Extend(f.Context(), time.Minute), core.ErrNotHeld)
@@ -197,6 +206,7 @@ func testWaiterTakesExpiredKey(f *fixture) {
 	if next.Fence() != 0 && next.Fence() <= expired.Fence() {
 		f.Errorf("fence %d after %d", next.Fence(), expired.Fence())
 	}
+
 	f.release(next)
 	expired.Release(f.Context())
 }
@@ -227,6 +237,7 @@ func testDeadlineEndsWait(f *fixture) {
 			f.Errorf("a wait of 100 ms took %v", took)
 		}
 	}
+
 	f.release(lease)
 }
 
@@ -244,6 +255,7 @@ func testCancelLeavesNothing(f *fixture) {
 		}
 		cancel()
 	}
+
 	f.release(f.acquire(two, "k", core.WithWait(5*time.Second)))
 }
 
@@ -281,15 +293,18 @@ func testReentrancy(f *fixture) {
 	if lease, ok := core.FromContext(inner.Context()); !ok || lease != inner {
 		f.Error("FromContext does not find the innermost lease")
 	}
+
 	f.release(inner)
 	if err := context.Cause(outer.Context()); err != nil || outer.Remaining() < 2*time.Second {
 		f.Fatalf("the inner release left %v of the outer lease: %v", outer.Remaining(), err)
 	}
+
 	f.wantBusy(two, "k")
 	again, err := one.Acquire(outer.Context(), "k")
 	if err != nil {
 		f.Fatalf("second reentrant acquire: %v", err)
 	}
+
 	f.release(outer)
 	f.wantBusy(two, "k")
 	f.release(again)
@@ -311,12 +326,14 @@ func testCooldown(f *fixture) {
 	if err := f.acquire(one, "k").ReleaseAfter(f.Context(), time.Second); err != nil {
 		f.Fatal(err)
 	}
+
 	for _, l := range []*core.Locks{one, two} {
 		busy := f.wantBusy(l, "k", core.WithWait(10*time.Second))
 		if !busy.Completed || busy.RetryAfter <= 0 || busy.RetryAfter > time.Second {
 			f.Errorf("refusal is %+v, want completed with at most 1 s left", busy)
 		}
 	}
+
 	f.eventually("the cooldown ends", func() bool {
 		lease, err := two.Acquire(f.Context(), "k")
 		return err == nil && lease.Release(f.Context()) == nil
@@ -354,6 +371,7 @@ func testExclusionUnderContention(f *fixture) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if overlaps.Load() > 0 || count != goroutines*rounds {
 		f.Errorf("%d overlaps, counted %d of %d", overlaps.Load(), count, goroutines*rounds)
@@ -365,6 +383,7 @@ func testArbitraryKeys(f *fixture) {
 	if _, err := one.Acquire(f.Context(), ""); !errors.Is(err, core.ErrInvalidKey) {
 		f.Errorf("the empty key: %v, want ErrInvalidKey", err)
 	}
+
 	keys := []string{"}x", "{a}", "{}", "{}x}", "{", "}", "{a", "a}{b}", strings.Repeat("k", 2048),
 		strings.Repeat("k", 2049), "a\r\nb", "a\x00b", "\xff\xfe", " ", "latchkit~x"}
 	for _, key := range keys {
@@ -424,11 +443,13 @@ func testClose(f *fixture) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	two := f.engine()
 	var leases []*core.Lease
 	for i := range 3 {
 		leases = append(leases, f.acquire(one, fmt.Sprint("k", i)))
 	}
+
 	ctx, cancel := context.WithTimeout(f.Context(), 300*time.Millisecond)
 	defer cancel()
 	closed := make(chan error)
@@ -439,34 +460,40 @@ func testClose(f *fixture) {
 	if _, err := one.Acquire(f.Context(), "k"); !errors.Is(err, core.ErrClosed) {
 		f.Errorf("acquire on a closed engine: %v", err)
 	}
+
 	f.wantBusy(two, "k1")
 	f.release(leases[0])
 	f.want(<-closed, context.DeadlineExceeded)
 	for i := range leases {
 		f.release(f.acquire(two, fmt.Sprint("k", i)))
 	}
+
 	f.want(leases[1].Release(f.Context()), core.ErrLost)
 }
 
 func testForceRelease(f *fixture) {
-	if _, ok := f.backend.(driver.Inspector); !ok {
-		f.Skip("this backend does not support Inspect")
+	if _, err := f.engine().Inspect(f.Context(), "k"); errors.Is(err, core.ErrInvalidOption) {
+		f.Skipf("not supported: %v", err)
 	}
+
 	const ttl = 6 * time.Second
 	one, two := f.engine(core.WithTTL(ttl)), f.engine()
 	lease := f.acquire(one, "k")
 	if err := two.ForceRelease(f.Context(), "k"); err != nil {
 		f.Fatal(err)
 	}
+
 	start := time.Now()
 	f.wantEnded(lease, core.ErrLost)
 	if took := time.Since(start); took > ttl/3+2*time.Second {
 		f.Errorf("the holder was notified after %v; renewals are %v apart", took, ttl/3)
 	}
+
 	next := f.acquire(two, "k")
 	if next.Fence() != 0 && next.Fence() <= lease.Fence() {
 		f.Errorf("fence %d after %d", next.Fence(), lease.Fence())
 	}
+
 	f.want(lease.Release(f.Context()), core.ErrLost)
 	f.wantBusy(one, "k")
 	f.release(next)
@@ -497,10 +524,12 @@ func testInvalidOptions(f *fixture) {
 			f.Errorf("%s: Acquire returned %v", what, err)
 		}
 	}
+
 	lease := f.acquire(locks, "k")
 	for _, keep := range []time.Duration{-1, 32 * 24 * time.Hour} {
 		f.want(lease.ReleaseAfter(f.Context(), keep), core.ErrInvalidOption)
 	}
+
 	f.want(lease.Complete(f.Context(), []byte("result"), time.Second), core.ErrInvalidOption)
 	f.release(lease) // it is still held
 }

@@ -29,12 +29,14 @@ func testUnsupportedModeNamesReason(f *fixture) {
 	if _, ok := supported["exclusive"]; !ok {
 		f.Error("no exclusive holds")
 	}
+
 	for name, opts := range lockModes {
 		if _, ok := supported[name]; ok {
 			continue
 		}
 		_, err := f.engine().Acquire(f.Context(), "k", opts...)
-		if reason, ok := strings.CutPrefix(err.Error(), core.ErrInvalidOption.Error()+": "); !ok || len(reason) < 20 {
+		f.want(err, core.ErrInvalidOption)
+		if _, reason, _ := strings.Cut(err.Error(), core.ErrInvalidOption.Error()+": "); len(reason) < 20 {
 			f.Errorf("%s: %q names no reason", name, err)
 		}
 	}
@@ -47,6 +49,7 @@ func testMaxHold(f *fixture) {
 	f.wantBusy(two, "k")
 	f.release(lease)
 	f.release(f.acquire(two, "k"))
+
 	for name, opts := range f.supportedModes() { // one that is never released ends with its TTL
 		lease := f.acquire(one, name, append(opts, core.WithMaxHold(10*time.Millisecond), core.WithTTL(600*time.Millisecond))...)
 		f.release(f.acquire(two, name, core.WithWait(10*time.Second)))
@@ -79,6 +82,7 @@ func testCooldownInEveryMode(f *fixture) {
 			f.Errorf("inspect after %s: %+v, %v", name, info, err)
 		}
 	}
+
 	for name := range supported {
 		f.eventually("the cooldown ends", func() bool { return f.isFree(two, name) })
 	}
@@ -88,6 +92,7 @@ func testInspect(f *fixture) {
 	f.requireInspect()
 	const ttl = 20 * time.Second
 	one, two := f.engine(core.WithTTL(ttl)), f.engine()
+
 	before := time.Now()
 	for name, opts := range f.supportedModes() {
 		want := map[string]core.Kind{"shared": core.Shared, "limited": core.Limited}[name]
@@ -131,6 +136,7 @@ func testInspect(f *fixture) {
 	if err != nil || len(info.Line) != 1 || info.Line[0].Label != "waits: for, it" || time.Since(info.Line[0].Since).Abs() > time.Minute {
 		f.Errorf("inspect of a key for which one waits: %+v, %v", info, err)
 	}
+
 	f.release(lease)
 	f.release(f.awaitLease(5*time.Second, got))
 }
@@ -163,20 +169,24 @@ func testAcquireAllOrNone(f *fixture) {
 	if !errors.As(err, &busy) || busy.Key != "b" {
 		f.Fatalf("with one of them held: %v", err)
 	}
+
 	for _, key := range []string{"a", "c"} {
 		f.eventually(key+" is free", func() bool { return f.isFree(two, key) })
 	}
+
 	f.release(held)
 	all, err := core.AcquireAll(f.Context(), one, []string{"c", "b", "a", "b"}, core.WithWait(5*time.Second))
 	if err != nil || len(all.Leases()) != 3 {
 		f.Fatalf("all: %d leases, %v", len(all.Leases()), err)
 	}
+
 	for _, lease := range all.Leases() {
 		f.wantBusy(two, lease.Key())
 	}
 	if err := all.Release(f.Context()); err != nil {
 		f.Error(err)
 	}
+
 	f.want(context.Cause(all.Context()), core.ErrReleased)
 	for _, key := range []string{"a", "b", "c"} {
 		f.release(f.acquire(two, key))
@@ -193,6 +203,7 @@ func testAcquireAllLosesAll(f *fixture) {
 	if err := two.ForceRelease(f.Context(), "b"); err != nil {
 		f.Fatal(err)
 	}
+
 	for _, lease := range all.Leases() {
 		select {
 		case <-lease.Context().Done():
@@ -200,6 +211,7 @@ func testAcquireAllLosesAll(f *fixture) {
 			f.Fatalf("%q is still held", lease.Key())
 		}
 	}
+
 	f.want(context.Cause(all.Context()), core.ErrLost)
 	f.want(all.Release(f.Context()), core.ErrLost)
 }
@@ -226,6 +238,7 @@ func testLeaderElection(f *fixture) {
 			}, core.WithoutRenewal()) // as if each died at once
 		}()
 	}
+
 	var last *core.Lease
 	for range 3 {
 		select {
@@ -238,6 +251,7 @@ func testLeaderElection(f *fixture) {
 			f.Fatal("no leader was elected")
 		}
 	}
+
 	cancel()
 	for range 2 {
 		f.want(<-done, context.Canceled)
@@ -252,6 +266,7 @@ func testOwnerToken(f *fixture) {
 		f.release(outer)
 		f.Skip("a degraded lease cannot be joined")
 	}
+
 	token, err := outer.Export(secret, time.Minute)
 	if errors.Is(err, core.ErrInvalidOption) {
 		f.release(outer)
@@ -260,11 +275,13 @@ func testOwnerToken(f *fixture) {
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	ctx := core.ContextWithOwner(f.Context(), secret, token)
 	inner, err := callee.Acquire(ctx, "k")
 	if err != nil || inner.Fence() != outer.Fence() {
 		f.Fatalf("join: %v", err)
 	}
+
 	f.release(outer)
 	f.wantBusy(stranger, "k")
 	token, err = inner.Export(secret, time.Minute) // for one more service

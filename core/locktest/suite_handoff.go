@@ -118,6 +118,7 @@ func testAcquireAllInAnyOrder(f *fixture) {
 			}
 		})
 	}
+
 	wg.Wait()
 }
 
@@ -131,11 +132,13 @@ func testAcquireAllCancelled(f *fixture) {
 		_, err := core.AcquireAll(ctx, one, keys, core.WithWait(core.Forever))
 		got <- err
 	}()
+
 	f.eventually("it has the first and waits for the second", func() bool { return !f.isFree(two, keys[0]) })
 	cancel()
 	f.want(<-got, context.Canceled)
 	for _, key := range []string{keys[0], keys[2]} {
 		f.release(f.awaitLease(wakeTimeout, f.acquireKeyAsync(two, key, core.WithWait(20*time.Second))))
 	}
+
 	f.release(held)
 }

@@ -43,16 +43,19 @@ func testReadersShare(f *fixture) {
 	if first.Fence() != 0 && (second.Fence() <= first.Fence() || third.Fence() <= second.Fence()) {
 		f.Errorf("fences %d, %d, %d", first.Fence(), second.Fence(), third.Fence())
 	}
+
 	for _, l := range []*core.Locks{one, two} {
 		if busy := f.wantBusy(l, "k"); busy.RetryAfter <= 0 {
 			f.Errorf("refusal is %+v", busy)
 		}
 	}
+
 	f.release(first)
 	f.want(first.Release(f.Context()), core.ErrNotHeld)
 	f.release(second)
 	f.wantBusy(one, "k")
 	f.release(third)
+
 	writer := f.acquire(one, "k")
 	f.wantBusy(two, "k", core.WithShared())
 	f.wantBusy(one, "k", core.WithShared())
@@ -64,17 +67,20 @@ func testReadersWakeTogether(f *fixture) {
 	f.requireMode(core.WithShared())
 	f.requireInspect()
 	one, two := f.engine(), f.engine()
+
 	writer := f.acquire(one, "k")
 	var got []<-chan *core.Lease
 	for i := range 6 {
 		got = append(got, f.acquireAsync([]*core.Locks{one, two}[i%2], core.WithShared(), core.WithWait(20*time.Second)))
 	}
+
 	f.awaitWaiters(one, 1)
 	f.release(writer)
 	var held []*core.Lease
 	for _, g := range got { // all must hold at the same time
 		held = append(held, f.awaitLease(5*time.Second, g))
 	}
+
 	for _, lease := range held {
 		f.release(lease)
 	}
@@ -84,6 +90,7 @@ func testWaitingWriterBlocksReaders(f *fixture) {
 	f.requireMode(core.WithShared())
 	f.requireInspect()
 	one, two, three := f.engine(), f.engine(), f.engine()
+
 	reader := f.acquire(one, "k", core.WithShared())
 	got := f.acquireAsync(two, core.WithWait(20*time.Second))
 	f.awaitWaiters(one, 1)
@@ -103,6 +110,7 @@ func testWaitingWriterBlocksReaders(f *fixture) {
 			}
 		})
 	}
+
 	f.release(reader)
 	writer := f.awaitLease(wakeTimeout, got)
 	stop.Store(true)
@@ -115,6 +123,7 @@ func testWaitingWriterBesideOwnReader(f *fixture) {
 	f.requireMode(core.WithShared())
 	f.requireInspect()
 	one, two, three := f.engine(), f.engine(), f.engine()
+
 	first, own := f.acquire(one, "k", core.WithShared()), f.acquire(two, "k", core.WithShared())
 	got := f.acquireAsync(two, core.WithWait(20*time.Second))
 	f.awaitWaiters(one, 1)
@@ -122,6 +131,7 @@ func testWaitingWriterBesideOwnReader(f *fixture) {
 	f.wantBusy(two, "k", core.WithShared())
 	f.release(own)
 	f.release(first)
+
 	writer := f.awaitLease(wakeTimeout, got)
 	f.wantBusy(two, "k", core.WithShared())
 	f.release(writer)
@@ -136,6 +146,7 @@ func testCancelledWriterUnblocksReaders(f *fixture) {
 	f.requireMode(core.WithShared())
 	f.requireInspect()
 	one, two, three := f.engine(), f.engine(), f.engine()
+
 	reader := f.acquire(one, "k", core.WithShared())
 	ctx, cancel := context.WithCancel(f.Context())
 	gone := make(chan error)
@@ -143,6 +154,7 @@ func testCancelledWriterUnblocksReaders(f *fixture) {
 		_, err := two.Acquire(ctx, "k", core.WithWait(core.Forever))
 		gone <- err
 	}()
+
 	f.awaitWaiters(one, 1)
 	got := f.acquireAsync(three, core.WithShared(), core.WithWait(20*time.Second))
 	f.awaitWaiters(one, 2)
@@ -162,6 +174,7 @@ func testReaderDeadlines(f *fixture) {
 	if took := time.Since(start); took < 1400*time.Millisecond {
 		f.Errorf("the writer came after %v, beside a reader of 1.5 s", took)
 	}
+
 	f.release(writer)
 
 	start = time.Now()
@@ -184,9 +197,11 @@ func testDowngradeAndUpgrade(f *fixture) {
 	if err != nil || inner.Fence() != writer.Fence() {
 		f.Fatalf("reading inside a write: %v", err)
 	}
+
 	f.release(inner)
 	f.wantBusy(two, "k", core.WithShared())
 	f.release(writer)
+
 	reader := f.acquire(one, "k", core.WithShared())
 	start := time.Now()
 	_, err = one.Acquire(reader.Context(), "k", core.WithWait(time.Minute))
@@ -195,10 +210,12 @@ func testDowngradeAndUpgrade(f *fixture) {
 	if time.Since(start) > wakeTimeout {
 		f.Error("an upgrade is refused late")
 	}
+
 	again, err := one.Acquire(reader.Context(), "k", core.WithShared())
 	if err != nil {
 		f.Fatal(err)
 	}
+
 	f.release(reader)
 	f.wantBusy(two, "k")
 	f.release(again)
@@ -229,6 +246,7 @@ func testLimitUnderContention(f *fixture) {
 			}
 		})
 	}
+
 	wg.Wait()
 	if peak.Load() > 3 {
 		f.Errorf("%d held at once, want 3 at most", peak.Load())
@@ -239,6 +257,7 @@ func testPermitWakesWaiter(f *fixture) {
 	f.requireMode(core.WithLimit(3))
 	f.requireInspect()
 	one, two := f.engine(), f.engine()
+
 	for _, waiting := range []*core.Locks{one, two} {
 		held := []*core.Lease{f.acquire(one, "k", core.WithLimit(3)), f.acquire(one, "k", core.WithLimit(3)),
 			f.acquire(two, "k", core.WithLimit(3))}
@@ -299,9 +318,16 @@ func testCooldownBesideReaders(f *fixture) {
 	f.requireMode(core.WithShared())
 	one, two := f.engine(), f.engine()
 	first, second := f.acquire(one, "k", core.WithShared()), f.acquire(two, "k", core.WithShared())
+	if first.Degraded() {
+		f.release(first)
+		f.release(second)
+		f.Skip("in an outage, Close would wait for the whole cooldown")
+	}
+
 	if err := first.ReleaseAfter(f.Context(), 20*time.Second); err != nil {
 		f.Fatal(err)
 	}
+
 	f.wantBusy(one, "k", core.WithShared())
 	f.release(second)
 	for _, opts := range [][]core.Option{nil, {core.WithShared()}} {
@@ -316,12 +342,14 @@ func testFairOrder(f *fixture) {
 	queue := f.spyOnQueue()
 	// More waiters than engines: each engine must keep the places of several.
 	engines := []*core.Locks{f.engine(), f.engine(), f.engine()}
+
 	holder := f.engine()
 	lease := f.acquire(holder, "k")
 	if lease.Degraded() {
 		f.release(lease)
 		f.Skip("degraded locks are not fair")
 	}
+
 	var mu sync.Mutex
 	var order []int
 	var wg sync.WaitGroup
@@ -341,6 +369,7 @@ func testFairOrder(f *fixture) {
 		})
 		queue.awaitArrivals(f, i+1)
 	}
+
 	f.release(lease)
 	wg.Wait()
 	for i, n := range order {
@@ -388,6 +417,7 @@ func testFairRetriesDoNotPass(f *fixture) {
 	f.requireMode(core.WithFair())
 	f.requireInspect()
 	one, two, three := f.engine(), f.engine(), f.engine()
+
 	lease := f.acquire(one, "k")
 	got := f.acquireAsync(two, core.WithFair(), core.WithWait(time.Minute))
 	f.awaitWaiters(one, 1)
@@ -406,12 +436,14 @@ func testFairRetriesDoNotPass(f *fixture) {
 			}
 		})
 	}
+
 	f.eventually("the others have retried many times", func() bool { return tried.Load() >= 60 })
 	f.release(lease)
 	first := f.awaitLease(time.Minute, got) // the time depends on the machine, but the order does not
 	if n := passed.Load(); n > 0 {
 		f.Errorf("%d later waiters went first by retrying", n)
 	}
+
 	f.release(first)
 	// Abandoned places must be removed at once, not when they expire.
 	stop.Store(true)
@@ -423,6 +455,7 @@ func testFairNewcomerDoesNotPass(f *fixture) {
 	f.requireMode(core.WithFair())
 	f.requireInspect()
 	one, two, three := f.engine(), f.engine(), f.engine()
+
 	lease := f.acquire(one, "k")
 	ctx, cancel := context.WithCancel(f.Context())
 	gone := make(chan error)
@@ -430,12 +463,14 @@ func testFairNewcomerDoesNotPass(f *fixture) {
 		_, err := two.Acquire(ctx, "k", core.WithFair(), core.WithWait(core.Forever))
 		gone <- err
 	}()
+
 	f.awaitWaiters(one, 1)
 	got := f.acquireAsync(three, core.WithFair(), core.WithWait(time.Minute))
 	f.awaitWaiters(one, 2)
 	cancel()
 	f.want(<-gone, context.Canceled)
 	f.release(lease)
+
 	third := f.awaitLease(wakeTimeout, got)
 	f.wantBusy(one, "k", core.WithFair())
 	f.release(third)
@@ -447,6 +482,7 @@ func testFairOrderAfterLongHold(f *fixture) {
 	if testing.Short() {
 		f.Skip("takes longer than waiterTTL")
 	}
+
 	queue := f.spyOnQueue()
 	one, two, three := f.engine(), f.engine(), f.engine()
 	lease := f.acquire(one, "k", core.WithFair())
@@ -459,6 +495,7 @@ func testFairOrderAfterLongHold(f *fixture) {
 	third := f.acquireAsync(three, core.WithFair(), core.WithWait(time.Minute))
 	queue.awaitArrivals(f, 3)
 	f.release(lease)
+
 	next := f.awaitLease(wakeTimeout, first)
 	for _, got := range []<-chan *core.Lease{second, third} {
 		select {
@@ -469,6 +506,7 @@ func testFairOrderAfterLongHold(f *fixture) {
 		f.release(next)
 		next = f.awaitLease(wakeTimeout, got)
 	}
+
 	f.release(next)
 }
 
@@ -501,5 +539,6 @@ func testFairUnderContention(f *fixture) {
 			}
 		})
 	}
+
 	wg.Wait()
 }
