@@ -20,32 +20,32 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// patience is how long anything may take that has to happen: far longer than it does, for the machine may be busy with other tests.
-const patience = 90 * time.Second
+// waitTimeout bounds every wait. It is generous, because the machine may be busy with other tests.
+const waitTimeout = 90 * time.Second
 
-// arena is where one row takes place: servers, and workers who use locks on them.
+// arena is the servers and the workers of one scenario.
 type arena struct {
 	testing.TB
 	rng     *rand.Rand
 	servers []*redistest.Server
-	proxy   *redistest.Proxy // in front of the first; nil: there is none
+	proxy   *redistest.Proxy // in front of the first server, or nil
 	cluster *redistest.Cluster
 	sets    *redistest.SentinelSet
 	admin   *redis.Conn // to the first server, opened before the fault
 	disk    string      // of smallDisk
 
-	order   order
-	began   time.Time
-	workers []*worker
-	victims holds
-	witness *recorder // of victims
+	workerConfig   workerConfig
+	start          time.Time
+	workers        []*worker
+	victims        holds
+	victimRecorder *recorder // of victims
 }
 
-// newArena starts servers and workers, and waits until work is under way.
+// newArena starts servers and workers, and waits until the workers make progress.
 func newArena(t testing.TB, seed uint64, servers setup) *arena {
 	t.Helper()
-	a := &arena{TB: t, began: time.Now(), rng: rand.New(rand.NewPCG(seed, 0)), order: order{TTL: ttl, Tasks: allKinds}}
-	a.witness = &recorder{process: "victim", out: &a.victims}
+	a := &arena{TB: t, start: time.Now(), rng: rand.New(rand.NewPCG(seed, 0)), workerConfig: workerConfig{TTL: ttl, Tasks: everyMode}}
+	a.victimRecorder = &recorder{process: "victim", out: &a.victims}
 	servers(a)
 	a.startWorkers(2)
 	a.awaitWork()
@@ -53,52 +53,54 @@ func newArena(t testing.TB, seed uint64, servers setup) *arena {
 	return a
 }
 
-// connect opens a connection to the first server, for what is done to it from within.
+// connect opens the admin connection to the first server.
 func (a *arena) connect() {
 	a.admin = a.client(a.servers[0]).Conn()
-	a.must("PING")
+	a.mustRun("PING")
 	a.Cleanup(func() { a.admin.Close() })
 }
 
-// client returns one that is patient.
+// client returns a client with long timeouts.
 func (a *arena) client(s *redistest.Server) *redis.Client {
-	return s.NewClient(func(o *redis.Options) { o.DialTimeout, o.ReadTimeout, o.WriteTimeout = patience, patience, patience })
+	return s.NewClient(func(o *redis.Options) {
+		o.DialTimeout, o.ReadTimeout, o.WriteTimeout = waitTimeout, waitTimeout, waitTimeout
+	})
 }
 
-// must has the first server do something.
-func (a *arena) must(args ...any) {
+// mustRun runs a command on the first server.
+func (a *arena) mustRun(args ...any) {
 	a.Helper()
 	if err := a.admin.Process(a.Context(), redis.NewCmd(a.Context(), args...)); err != nil {
 		a.Fatalf("%v: %v", args, err)
 	}
 }
 
-// awaitWork waits until every worker has finished a few holds more, and returns how long that took.
+// awaitWork waits until every worker has finished a few more holds, and returns how long that took.
 func (a *arena) awaitWork() time.Duration {
 	a.Helper()
-	began := time.Now()
+	start := time.Now()
 	for _, w := range a.workers {
-		want := w.count(over) + 4
-		a.await(w.Process+" gets on", func() bool { return w.count(over) >= want })
+		want := w.count(isFinished) + 4
+		a.await(w.Process+" makes progress", func() bool { return w.count(isFinished) >= want })
 	}
-	return time.Since(began)
+	return time.Since(start)
 }
 
-func over(h *hold) bool { return h.Over }
+func isFinished(h *hold) bool { return h.Finished }
 
-// await polls until met, and ends the row when that does not come.
-func (a *arena) await(what string, met func() bool) {
+// await polls until done returns true. It fails the test if a worker exits or the time is up.
+func (a *arena) await(what string, done func() bool) {
 	a.Helper()
-	for began := time.Now(); !met(); time.Sleep(5 * time.Millisecond) {
+	for start := time.Now(); !done(); time.Sleep(5 * time.Millisecond) {
 		for _, w := range a.workers {
 			select {
 			case <-w.done:
-				a.Fatalf("%s has ended: %v\n%s", w.Process, w.cmd.ProcessState, w.said.String())
+				a.Fatalf("%s has ended: %v\n%s", w.Process, w.cmd.ProcessState, w.stderr.String())
 			default:
 			}
 		}
-		if time.Since(began) > patience {
-			text := fmt.Sprintf("not within %v: %s", patience, what)
+		if time.Since(start) > waitTimeout {
+			text := fmt.Sprintf("not within %v: %s", waitTimeout, what)
 			for _, w := range a.workers {
 				text += "\n" + w.latest()
 			}
@@ -107,10 +109,10 @@ func (a *arena) await(what string, met func() bool) {
 	}
 }
 
-// last lets a fault last for half a TTL to two.
-func (a *arena) last() { time.Sleep(ttl/2 + time.Duration(a.rng.Int64N(int64(3*ttl/2)))) }
+// letFaultLast sleeps for between half a TTL and two TTLs.
+func (a *arena) letFaultLast() { time.Sleep(ttl/2 + time.Duration(a.rng.Int64N(int64(3*ttl/2)))) }
 
-// holds are what a process has told of its holds, a line of JSON each time. It is an io.Writer.
+// holds collects the holds that a process reports. Each Write is one line of JSON.
 type holds struct {
 	mu   sync.Mutex
 	byID map[int64]*hold
@@ -130,19 +132,19 @@ func (hs *holds) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// count is how many such holds there are.
-func (hs *holds) count(such func(*hold) bool) (n int) {
+// count returns the number of matching holds.
+func (hs *holds) count(matches func(*hold) bool) (n int) {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	for _, h := range hs.byID {
-		if such(h) {
+		if matches(h) {
 			n++
 		}
 	}
 	return n
 }
 
-// latest says what became of the last hold that was asked for.
+// latest describes the most recent hold.
 func (hs *holds) latest() string {
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
@@ -155,22 +157,22 @@ func (hs *holds) latest() string {
 	return fmt.Sprintf("%v: %s", last, last.Refused)
 }
 
-// worker is a process that runs order.
+// worker is a process that runs a workerConfig.
 type worker struct {
-	order
+	workerConfig
 	holds
-	cmd  *exec.Cmd
-	in   io.WriteCloser
-	said bytes.Buffer // on standard error; to be read when it is done
-	done chan struct{}
+	cmd    *exec.Cmd
+	in     io.WriteCloser
+	stderr bytes.Buffer // readable once done is closed
+	done   chan struct{}
 }
 
 func (a *arena) startWorkers(n int) {
 	a.Helper()
 	for i := range n {
-		o := a.order
+		o := a.workerConfig
 		o.Process, o.Seed = fmt.Sprint("worker ", i+1), a.rng.Uint64()
-		w := &worker{order: o, done: make(chan struct{})}
+		w := &worker{workerConfig: o, done: make(chan struct{})}
 		if err := w.start(); err != nil {
 			a.Fatal(err)
 		}
@@ -189,8 +191,8 @@ func (w *worker) start() error {
 	}
 	w.cmd = exec.Command(exe)
 	w.cmd.Env = append(os.Environ(), workerEnv+"=1", "GORACE=halt_on_error=1")
-	w.cmd.Stderr = &w.said
-	w.cmd.SysProcAttr = tied()
+	w.cmd.Stderr = &w.stderr
+	w.cmd.SysProcAttr = killWithParent()
 	out, err := w.cmd.StdoutPipe()
 	if err != nil {
 		return err
@@ -200,7 +202,7 @@ func (w *worker) start() error {
 	}
 	started := make(chan error)
 	go func() {
-		runtime.LockOSThread() // Linux takes the end of the thread that started a process for the end of its parent
+		runtime.LockOSThread() // Linux sends Pdeathsig when the starting thread exits
 		defer runtime.UnlockOSThread()
 		err := w.cmd.Start()
 		if started <- err; err != nil {
@@ -215,12 +217,12 @@ func (w *worker) start() error {
 	if err := <-started; err != nil {
 		return err
 	}
-	text, _ := json.Marshal(w.order)
+	text, _ := json.Marshal(w.workerConfig)
 	_, err = w.in.Write(append(text, '\n'))
 	return err
 }
 
-// stopWorkers lets the workers come to an end. One that does not is made to say where it hangs.
+// stopWorkers lets the workers exit. One that hangs is made to print its stacks.
 func (a *arena) stopWorkers() {
 	a.Helper()
 	for _, w := range a.workers {
@@ -229,12 +231,12 @@ func (a *arena) stopWorkers() {
 	for _, w := range a.workers {
 		select {
 		case <-w.done:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 			_ = w.cmd.Process.Signal(syscall.SIGQUIT)
 			<-w.done
 		}
 		if !w.cmd.ProcessState.Success() {
-			a.Errorf("%s: %v\n%s", w.Process, w.cmd.ProcessState, w.said.String())
+			a.Errorf("%s: %v\n%s", w.Process, w.cmd.ProcessState, w.stderr.String())
 		}
 	}
 }

@@ -14,13 +14,13 @@ import (
 )
 
 var (
-	chaosDuration = flag.Duration("chaos.duration", 0, "go on with random faults for so long; 0: each fault once")
-	chaosSeed     = flag.Uint64("chaos.seed", 0, "the random choices of another run; 0: new ones")
+	chaosDuration = flag.Duration("chaos.duration", 0, "repeat random faults for this long; 0 runs each fault once")
+	chaosSeed     = flag.Uint64("chaos.seed", 0, "the seed of the random choices; 0 picks a new one")
 	chaosTable    = flag.String("chaos.table", "", "write the table of results to this file, as Markdown")
 )
 
-// lanes is how many rows take place at a time. They mostly wait.
-const lanes = 4
+// concurrency is how many scenarios run at a time. They mostly wait.
+const concurrency = 4
 
 func TestMain(m *testing.M) {
 	if os.Getenv(workerEnv) != "" {
@@ -37,29 +37,30 @@ func TestMain(m *testing.M) {
 	leakcheck.Main(m)
 }
 
-// TestChaos lets every fault strike once, at moments chosen by the seed; with -chaos.duration they go on in random order for so long.
+// TestChaos injects every fault once, at moments chosen by the seed. With -chaos.duration it repeats
+// them in random order.
 func TestChaos(t *testing.T) {
 	t.Logf("-chaos.seed %d", *chaosSeed)
-	results := table{rows: map[*row]result{}}
+	results := table{scenarios: map[*scenario]result{}}
 	next := make(chan func())
 	var all sync.WaitGroup
-	for range lanes {
+	for range concurrency {
 		all.Go(func() {
-			for strike := range next {
-				strike()
+			for inject := range next {
+				inject()
 			}
 		})
 	}
 	rng, end := rand.New(rand.NewPCG(*chaosSeed, 0)), time.Now().Add(*chaosDuration)
 	for round := 0; round == 0 || time.Now().Before(end) && !t.Failed(); round++ {
-		for _, i := range rng.Perm(len(rows)) {
-			r, seed := &rows[i], rng.Uint64()
+		for _, i := range rng.Perm(len(scenarios)) {
+			r, seed := &scenarios[i], rng.Uint64()
 			next <- func() {
 				t.Run(r.name, func(t *testing.T) {
 					a := newArena(t, seed, r.servers)
-					r.strike(a)
+					r.inject(a)
 					recovered := a.awaitWork()
-					results.add(a.verdict(r, recovered))
+					results.add(a.check(r, recovered))
 				})
 			}
 		}
@@ -69,18 +70,18 @@ func TestChaos(t *testing.T) {
 	results.print(t)
 }
 
-// The judge sees what must not be, and nothing else.
-func TestJudge(t *testing.T) {
+// The checker reports every violation, and nothing else.
+func TestChecker(t *testing.T) {
 	permit := request{Kind: core.Limited, Limit: 2}
 	at := func(q request, start, end, fence int64) *hold {
-		return &hold{request: q, Asked: start - 1, Start: start, Until: end, Fence: fence}
+		return &hold{request: q, Requested: start - 1, Start: start, Until: end, Fence: fence}
 	}
 	lost := at(request{}, 1, 900, 1)
 	lost.Seen, lost.Lost = 50, 100
 	for _, c := range []struct {
-		what                       string
-		holds                      []*hold
-		overlaps, untold, disorder int
+		what                            string
+		holds                           []*hold
+		overlaps, unnotified, badFences int
 	}{
 		{"one after the other", []*hold{at(request{}, 1, 9, 1), at(request{}, 9, 20, 2)}, 0, 0, 0},
 		{"two holders", []*hold{at(request{}, 1, 9, 1), at(request{}, 8, 20, 2)}, 1, 0, 0},
@@ -90,13 +91,13 @@ func TestJudge(t *testing.T) {
 		{"a writer beside a reader", []*hold{at(request{Kind: core.Shared}, 1, 9, 1), at(request{}, 8, 20, 2)}, 1, 0, 0},
 		{"readers", []*hold{at(request{Kind: core.Shared}, 1, 9, 1), at(request{Kind: core.Shared}, 8, 20, 2)}, 0, 0, 0},
 		{"a third permit", []*hold{at(permit, 1, 900, 1), at(permit, 5, 900, 2), at(permit, 10, 900, 3)}, 1, 0, 0},
-		{"permits after their server forgot two", []*hold{at(permit, 1, 900, 1), at(permit, 5, 900, 2), at(permit, 100, 9000, 3),
+		{"permits after their server lost two", []*hold{at(permit, 1, 900, 1), at(permit, 5, 900, 2), at(permit, 100, 9000, 3),
 			at(permit, 102, 9000, 4)}, 2, 0, 0},
 	} {
-		a := &arena{order: order{TTL: 1000}, witness: &recorder{process: "victim"}}
-		got := [3]int{len(overlaps(c.holds, (*hold).ends)), len(overlaps(c.holds, a.untold)), len(disorder(c.holds, true))}
-		if want := [3]int{c.overlaps, c.untold, c.disorder}; got != want {
-			t.Errorf("%s: %v, want %v", c.what, got, want)
+		a := &arena{workerConfig: workerConfig{TTL: 1000}, victimRecorder: &recorder{process: "victim"}}
+		acquired := [3]int{len(overlaps(c.holds, (*hold).trustedEnd)), len(overlaps(c.holds, a.notifiedBy)), len(fenceViolations(c.holds, true))}
+		if want := [3]int{c.overlaps, c.unnotified, c.badFences}; acquired != want {
+			t.Errorf("%s: %v, want %v", c.what, acquired, want)
 		}
 	}
 }

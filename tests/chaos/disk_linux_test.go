@@ -39,7 +39,7 @@ func fillDisk(a *arena) {
 	if !errors.Is(err, syscall.ENOSPC) {
 		a.Fatal(err)
 	}
-	a.last()
+	a.letFaultLast()
 	file.Close()
 	if err := os.Remove(filler); err != nil {
 		a.Fatal(err)

@@ -19,14 +19,14 @@ func stopClient(a *arena) {
 			a.Fatalf("%s: %v: %v", w.Process, s, err)
 		}
 		if s == syscall.SIGSTOP {
-			a.last()
+			a.letFaultLast()
 		}
 	}
 }
 
 func cutReplies(a *arena) {
 	a.proxy.CutReplies()
-	a.last()
+	a.letFaultLast()
 	a.proxy.Restore()
 }
 
@@ -37,7 +37,7 @@ func restart(a *arena) {
 	a.connect()
 }
 
-// tearAOF cuts the AOF off in the midst of what it says of a victim, of which nothing was said since.
+// tearAOF truncates the AOF in the middle of its last entry for the victim's key.
 func tearAOF(a *arena) {
 	aof := "appendonlydir/*.incr.aof"
 	if a.servers[0].Before(7, 0) {
@@ -59,44 +59,44 @@ func tearAOF(a *arena) {
 	}
 	a.servers[0].Restart()
 	a.connect()
-	v.robbed()
+	v.wantTakenOver()
 }
 
-// commands are what an operator may do to a server, in any order.
+// commands runs, in random order, the commands that an operator may use on a server.
 func commands(a *arena) {
 	all := []func(){
-		func() { // this connection is held up too, and could not take it back
+		func() { // the admin connection is paused too, so the pause must end by itself
 			d := ttl/2 + time.Duration(a.rng.Int64N(int64(ttl)))
 			pause := []any{"CLIENT", "PAUSE", d.Milliseconds()}
 			if a.rng.IntN(2) == 1 && !a.servers[0].Before(6, 2) {
 				pause = append(pause, "WRITE")
 			}
-			a.must(pause...)
+			a.mustRun(pause...)
 			time.Sleep(d)
 		},
 		a.killClients,
 		func() {
 			for range 5 {
-				a.must("SCRIPT", "FLUSH")
+				a.mustRun("SCRIPT", "FLUSH")
 				time.Sleep(ttl / 8)
 			}
 		},
 		func() {
-			a.must("CONFIG", "SET", "maxclients", 1)
+			a.mustRun("CONFIG", "SET", "maxclients", 1)
 			a.killClients()
-			a.must("CONFIG", "SET", "maxclients", 10_000)
+			a.mustRun("CONFIG", "SET", "maxclients", 10_000)
 		},
 		func() {
-			a.must("REPLICAOF", "127.0.0.1", 1)
-			a.last()
-			a.must("REPLICAOF", "NO", "ONE")
+			a.mustRun("REPLICAOF", "127.0.0.1", 1)
+			a.letFaultLast()
+			a.mustRun("REPLICAOF", "NO", "ONE")
 		},
 		func() {
 			lost := []string{"set", "pexpire", "del", "evalsha", "time", "get"}[a.rng.IntN(6)]
 			a.Logf("without %s", lost)
-			a.must("ACL", "SETUSER", "default", "-"+lost)
-			a.last()
-			a.must("ACL", "SETUSER", "default", "+@all")
+			a.mustRun("ACL", "SETUSER", "default", "-"+lost)
+			a.letFaultLast()
+			a.mustRun("ACL", "SETUSER", "default", "+@all")
 		},
 	}
 	for _, i := range a.rng.Perm(len(all)) {
@@ -106,13 +106,13 @@ func commands(a *arena) {
 
 func (a *arena) killClients() {
 	for range 5 {
-		a.must("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
-		a.must("CLIENT", "KILL", "TYPE", "pubsub", "SKIPME", "yes")
+		a.mustRun("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes")
+		a.mustRun("CLIENT", "KILL", "TYPE", "pubsub", "SKIPME", "yes")
 		time.Sleep(ttl / 8)
 	}
 }
 
-// fill writes 2 MB, of which the server may keep one beside what it has.
+// fill writes 2 MB to a server that has room for 1 MB more.
 func fill(a *arena, policy string) {
 	info, err := a.admin.Info(a.Context(), "memory").Result()
 	if err != nil {
@@ -121,8 +121,8 @@ func fill(a *arena, policy string) {
 	_, rest, _ := strings.Cut(info, "used_memory:")
 	var used int
 	fmt.Sscan(rest, &used)
-	a.must("CONFIG", "SET", "maxmemory-policy", policy)
-	a.must("CONFIG", "SET", "maxmemory", used+1<<20)
+	a.mustRun("CONFIG", "SET", "maxmemory-policy", policy)
+	a.mustRun("CONFIG", "SET", "maxmemory", used+1<<20)
 	chunk := string(bytes.Repeat([]byte("x"), 10<<10))
 	for i := range 200 {
 		_ = a.admin.Set(a.Context(), fmt.Sprint("filler:", i), chunk, 0).Err() // OOM, where keys are not evicted
@@ -130,46 +130,46 @@ func fill(a *arena, policy string) {
 }
 
 func unfill(a *arena) {
-	a.must("CONFIG", "SET", "maxmemory", 0)
+	a.mustRun("CONFIG", "SET", "maxmemory", 0)
 	for i := range 200 {
-		a.must("DEL", fmt.Sprint("filler:", i))
+		a.mustRun("DEL", fmt.Sprint("filler:", i))
 	}
 }
 
 func outOfMemory(a *arena) {
 	fill(a, "noeviction")
-	a.last()
+	a.letFaultLast()
 	unfill(a)
 }
 
 func deleteKeys(a *arena) {
 	v := a.victim()
 	v.hold()
-	a.must("FLUSHALL")
-	v.robbed()
+	a.mustRun("FLUSHALL")
+	v.wantTakenOver()
 	v.hold()
 	a.await("the victim's key is evicted", func() bool {
 		fill(a, "allkeys-random")
 		fill(a, "volatile-ttl")
-		return v.joined() || v.lease.Remaining() == 0
+		return v.wasTakenOver() || v.lease.Remaining() == 0
 	})
 	unfill(a)
-	v.robbed()
+	v.wantTakenOver()
 }
 
 func clockAhead(a *arena) {
 	v := a.victim()
 	v.hold()
 	a.servers[0].SetClock("+31s")
-	v.robbed()
+	v.wantTakenOver()
 	for _, spec := range []string{"+0", "+31s", "+0"} {
 		a.servers[0].SetClock(spec)
 		time.Sleep(ttl / 2)
 	}
 }
 
-// lag writes so much that what is granted from now on cannot be on its way to a replica that is stopped: the buffers of the network are
-// full. The tag puts it in the slot of the victims' key.
+// lag fills the network buffers towards a paused replica, so that later grants cannot reach it. The
+// hash tag puts the filler in the slot of the victims' key.
 func lag(a *arena, master *redistest.Server) {
 	a.Helper()
 	rdb := a.client(master)
@@ -189,7 +189,7 @@ func failover(a *arena) {
 	master.Kill()
 	replica.Resume()
 	a.sets.WaitFailover(a.TB)
-	v.robbed()
+	v.wantTakenOver()
 	master.Restart()
 }
 
@@ -216,12 +216,12 @@ func loseNode(a *arena) {
 		r.Resume()
 	}
 	a.cluster.WaitFailover(victimsKey, old)
-	v.robbed()
+	v.wantTakenOver()
 	old.Restart()
 }
 
-// forgetNodes has two nodes at a time lose their memory. The next follow when a majority has its memory again.
-func forgetNodes(a *arena) {
+// wipeNodes makes two nodes at a time lose their data. The next two follow after the quarantine.
+func wipeNodes(a *arena) {
 	for done, i := range a.rng.Perm(len(a.servers)) {
 		if done > 0 && done%2 == 0 {
 			time.Sleep(redLockMaxTTL)
@@ -235,10 +235,10 @@ func forgetNodes(a *arena) {
 	}
 }
 
-// nodesAhead leaves the clocks as they are set: going back would be another fault.
+// nodesAhead moves two clocks ahead and leaves them there, because going back is another fault.
 func nodesAhead(a *arena) {
 	for _, i := range a.rng.Perm(len(a.servers))[:2] {
 		a.servers[i].SetClock("+31s")
 	}
-	a.last()
+	a.letFaultLast()
 }

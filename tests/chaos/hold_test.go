@@ -13,24 +13,25 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// hold is an Acquire and its lease, as the holder saw them. Times are those of now; 0 stands for what has not happened.
+// hold is an Acquire and its lease, as the holder saw them. Times come from now, and are 0
+// for events that have not happened.
 type hold struct {
 	Process string
 	ID      int64
 	request
 
-	Asked   int64
-	Refused string
-	Start   int64 // Acquire returned it
-	Fence   int64
-	Until   int64 // the last deadline that is known
-	Seen    int64 // it was live, the last time that its holder looked
-	Lost    int64 // its holder heard of the loss
-	Left    int64 // Release was called
-	Over    bool  // and has returned
+	Requested int64
+	Refused   string
+	Start     int64 // Acquire returned it
+	Fence     int64
+	Until     int64 // the last deadline that is known
+	Seen      int64 // when its holder last saw it live
+	Lost      int64 // its holder was notified of the loss
+	Released  int64 // Release was called
+	Finished  bool  // and has returned
 }
 
-// request is what is asked of Acquire.
+// request is the arguments of an Acquire.
 type request struct {
 	Key   string
 	Kind  core.Kind
@@ -38,8 +39,8 @@ type request struct {
 	Fair  bool
 }
 
-// now is this machine's monotonic clock in ns: one for all its processes, which goes on while one is stopped, and which Go's
-// monotonic times are read from.
+// now returns the machine's monotonic clock in nanoseconds. All processes share it, it runs while
+// one is paused, and Go's monotonic times come from it.
 func now() int64 {
 	var t unix.Timespec
 	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &t); err != nil {
@@ -48,17 +49,17 @@ func now() int64 {
 	return t.Nano()
 }
 
-// ends is when the holder had no reason any more to trust the lease. Of one that was lost that is when he last saw it live, for the news
-// may reach us late.
-func (h *hold) ends() int64 {
+// trustedEnd returns when the holder stopped trusting the lease. For a lost lease that is when it
+// last saw it live, because the notification may be recorded late.
+func (h *hold) trustedEnd() int64 {
 	if h.Lost != 0 {
 		return h.before(min(h.Until, h.Seen))
 	}
 	return h.before(h.Until)
 }
 
-// knows is when the holder knew at the latest that the lease had ended.
-func (h *hold) knows() int64 {
+// knownEnd returns the latest time at which the holder knew that the lease had ended.
+func (h *hold) knownEnd() int64 {
 	if h.Lost != 0 {
 		return h.before(min(h.Until, h.Lost))
 	}
@@ -66,67 +67,68 @@ func (h *hold) knows() int64 {
 }
 
 func (h *hold) before(end int64) int64 {
-	if h.Left != 0 {
-		end = min(end, h.Left)
+	if h.Released != 0 {
+		end = min(end, h.Released)
 	}
 	return max(end, h.Start)
 }
 
 func (h *hold) String() string {
 	ms := func(t int64) time.Duration { return time.Duration(t).Truncate(time.Microsecond) }
-	return fmt.Sprintf("%s/%d %v %q fence %d: asked %v, held %v to %v (until %v, lost %v, left %v)", h.Process, h.ID, h.Kind, h.Key,
-		h.Fence, ms(h.Asked), ms(h.Start), ms(h.ends()), ms(h.Until), ms(h.Lost), ms(h.Left))
+	return fmt.Sprintf("%s/%d %v %q fence %d: requested %v, held %v to %v (until %v, lost %v, released %v)", h.Process, h.ID, h.Kind, h.Key,
+		h.Fence, ms(h.Requested), ms(h.Start), ms(h.trustedEnd()), ms(h.Until), ms(h.Lost), ms(h.Released))
 }
 
-// recorder tells of the holds of a process: each line has all that is known of one, and replaces those before.
+// recorder reports the holds of a process. Each line has one hold's whole state, and replaces the
+// earlier lines about it.
 type recorder struct {
 	process string
 	out     io.Writer
 	last    atomic.Int64
 }
 
-// record is a hold whose holder tells of it.
+// record is a hold that is being reported.
 type record struct {
 	recorder *recorder
 	mu       sync.Mutex
 	hold
 }
 
-func (r *record) tell(change func()) {
+func (r *record) update(change func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change()
 	line, _ := json.Marshal(&r.hold)
-	_, _ = r.recorder.out.Write(append(line, '\n')) // in one piece, also when the process is killed
+	_, _ = r.recorder.out.Write(append(line, '\n')) // one write, so that a kill cannot tear the line
 }
 
-// asks is called right before Acquire.
-func (r *recorder) asks(q request) *record {
+// beginAcquire is called right before Acquire.
+func (r *recorder) beginAcquire(q request) *record {
 	e := &record{recorder: r, hold: hold{Process: r.process, ID: r.last.Add(1), request: q}}
-	e.tell(func() { e.Asked = now() })
+	e.update(func() { e.Requested = now() })
 	return e
 }
 
-func (r *record) refused(err error) { r.tell(func() { r.Refused = err.Error() }) }
+func (r *record) refused(err error) { r.update(func() { r.Refused = err.Error() }) }
 
-// got is called right after Acquire has returned a lease.
-func (r *record) got(lease *core.Lease) {
+// acquired is called right after Acquire has returned a lease.
+func (r *record) acquired(lease *core.Lease) {
 	at, left := now(), time.Until(lease.Deadline())
-	r.tell(func() { r.Start, r.Seen, r.Until, r.Fence = at, at, at+int64(left), lease.Fence() })
+	r.update(func() { r.Start, r.Seen, r.Until, r.Fence = at, at, at+int64(left), lease.Fence() })
 }
 
-// sees tells whether the lease is live, and until when.
-func (r *record) sees(lease *core.Lease) bool {
+// observe reports whether the lease is live, and records its deadline.
+func (r *record) observe(lease *core.Lease) bool {
 	at, left := now(), time.Until(lease.Deadline())
 	if lease.Remaining() <= 0 {
 		return false
 	}
-	r.tell(func() { r.Seen, r.Until = at, max(r.Until, at+int64(left)) })
+	r.update(func() { r.Seen, r.Until = at, max(r.Until, at+int64(left)) })
 	return true
 }
 
-func (r *record) loses() { at := now(); r.tell(func() { r.Lost = at }) }
+func (r *record) markLost() { at := now(); r.update(func() { r.Lost = at }) }
 
-// leaves is called right before Release, and left when it has returned.
-func (r *record) leaves() { at := now(); r.tell(func() { r.Left = at }) }
-func (r *record) left()   { r.tell(func() { r.Over = true }) }
+// beginRelease is called right before Release, and endRelease when it has returned.
+func (r *record) beginRelease() { at := now(); r.update(func() { r.Released = at }) }
+func (r *record) endRelease()   { r.update(func() { r.Finished = true }) }

@@ -9,8 +9,8 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// victim is a holder for a fault to meet: it shows that the second holder which such a fault lets in is real, and what becomes of the
-// first.
+// victim is a holder at which a fault is aimed. It shows that the fault really allows a second
+// holder, and what happens to the first.
 type victim struct {
 	*arena
 	locks *core.Locks
@@ -24,10 +24,10 @@ const victimsKey = "victim"
 // victimTTL outlasts a failover. It is not renewed meanwhile.
 const victimTTL = 30 * time.Second
 
-// victim opens its way to the servers, which must be well.
+// victim connects to the servers, which must be healthy.
 func (a *arena) victim() *victim {
 	a.Helper()
-	backend, closeClients := a.order.open()
+	backend, closeClients := a.workerConfig.open()
 	a.Cleanup(closeClients)
 	silent := core.WithLogger(slog.New(slog.DiscardHandler))
 	locks, err := core.New(backend, core.WithTTL(victimTTL), core.WithoutRenewal(), silent)
@@ -48,28 +48,28 @@ func (a *arena) victim() *victim {
 }
 
 func (v *victim) release() error {
-	v.leaves()
+	v.beginRelease()
 	err := v.lease.Release(context.Background())
-	v.left()
+	v.endRelease()
 	return err
 }
 
 func (v *victim) hold() {
 	v.Helper()
 	v.await("a victim holds", func() bool {
-		v.record = v.witness.asks(request{Key: victimsKey})
+		v.record = v.victimRecorder.beginAcquire(request{Key: victimsKey})
 		var err error
 		if v.lease, err = v.locks.Acquire(context.Background(), victimsKey, core.WithWait(time.Second)); err != nil {
 			v.refused(err)
 			return false
 		}
-		v.got(v.lease)
+		v.acquired(v.lease)
 		return true
 	})
 }
 
-// joined tells whether a worker has held the key since the victim took it.
-func (v *victim) joined() bool {
+// wasTakenOver reports whether a worker has held the key since the victim took it.
+func (v *victim) wasTakenOver() bool {
 	for _, w := range v.workers {
 		if w.count(func(h *hold) bool { return h.Key == victimsKey && h.Fence > v.lease.Fence() }) > 0 {
 			return true
@@ -78,19 +78,20 @@ func (v *victim) joined() bool {
 	return false
 }
 
-// robbed waits for somebody to hold beside the victim, whose fence is greater, and demands that the victim is told when it asks.
-func (v *victim) robbed() {
+// wantTakenOver waits for a second holder with a larger token, and checks that the victim's next
+// calls report the loss.
+func (v *victim) wantTakenOver() {
 	v.Helper()
-	v.await("somebody holds beside the victim", func() bool { return v.joined() || v.lease.Remaining() == 0 })
+	v.await("somebody holds beside the victim", func() bool { return v.wasTakenOver() || v.lease.Remaining() == 0 })
 	if v.lease.Remaining() == 0 {
 		v.Log("nobody came while the victim held: this machine is too busy to show it")
 		return
 	}
 	if err := v.lease.Extend(v.Context(), victimTTL); !errors.Is(err, core.ErrLost) {
-		v.Errorf("the victim asks for more time, and is told %v, want ErrLost", err)
+		v.Errorf("the victim's Extend returned %v, want ErrLost", err)
 	}
-	v.loses()
+	v.markLost()
 	if err := v.release(); !errors.Is(err, core.ErrLost) {
-		v.Errorf("the victim releases, and is told %v, want ErrLost", err)
+		v.Errorf("the victim's Release returned %v, want ErrLost", err)
 	}
 }

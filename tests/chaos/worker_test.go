@@ -17,11 +17,12 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// workerEnv makes this test binary a worker: a process that uses locks as its order says.
+// workerEnv makes this test binary a worker: a process that uses locks as its workerConfig says.
 const workerEnv = "LATCHKIT_CHAOS_WORKER"
 
-// order is the first line of a worker's standard input. It works until that ends, and tells of its holds on standard output.
-type order struct {
+// workerConfig is the first line of a worker's standard input. The worker runs until that input
+// closes, and reports its holds on standard output.
+type workerConfig struct {
 	Process string
 	Backend string // redis, sentinel, cluster, redlock
 	Addrs   []string
@@ -30,7 +31,7 @@ type order struct {
 	Tasks   [][]task // of each goroutine, which picks among them
 }
 
-// task is a way to use a lock. Most holds last for Hold at the most; but for Brief ones some last for far longer.
+// task is a way to use a lock. Most holds last up to Hold. Unless Brief is set, some last much longer.
 type task struct {
 	request
 	Wait, Hold time.Duration
@@ -44,7 +45,7 @@ func work(in io.Reader, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var o order
+	var o workerConfig
 	if err := json.Unmarshal(text, &o); err != nil {
 		return err
 	}
@@ -60,25 +61,25 @@ func work(in io.Reader, out io.Writer) error {
 		stop()
 	}()
 
-	told := &recorder{process: o.Process, out: out}
-	var hands sync.WaitGroup
+	rec := &recorder{process: o.Process, out: out}
+	var loops sync.WaitGroup
 	for i, tasks := range o.Tasks {
-		hands.Go(func() {
-			h := hand{order: o, locks: locks, told: told, rng: rand.New(rand.NewPCG(o.Seed, uint64(i)))}
+		loops.Go(func() {
+			h := workerLoop{workerConfig: o, locks: locks, recorder: rec, rng: rand.New(rand.NewPCG(o.Seed, uint64(i)))}
 			for ctx.Err() == nil {
 				h.use(ctx, tasks[h.rng.IntN(len(tasks))])
 			}
 		})
 	}
-	hands.Wait()
+	loops.Wait()
 	limit, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	locks.Close(limit)
 	return nil
 }
 
-// open returns the backend, and what closes its clients.
-func (o order) open() (core.Backend, func()) {
+// open returns the backend, and a function that closes its clients.
+func (o workerConfig) open() (core.Backend, func()) {
 	var clients []redis.UniversalClient
 	switch o.Backend {
 	case "sentinel":
@@ -101,16 +102,16 @@ func (o order) open() (core.Backend, func()) {
 	return core.Redis(clients[0]), closeAll
 }
 
-// hand is one goroutine of a worker.
-type hand struct {
-	order
-	locks *core.Locks
-	told  *recorder
-	rng   *rand.Rand
+// workerLoop is one goroutine of a worker.
+type workerLoop struct {
+	workerConfig
+	locks    *core.Locks
+	recorder *recorder
+	rng      *rand.Rand
 }
 
-// use asks for a lock, and holds it for a time when it is granted. Some holders are careless: they go on when it is lost.
-func (h *hand) use(ctx context.Context, job task) {
+// use acquires a lock and holds it for a while. Some holders are careless and continue after a loss.
+func (h *workerLoop) use(ctx context.Context, job task) {
 	opts := []core.Option{core.WithWait(job.Wait)}
 	switch job.Kind {
 	case core.Shared:
@@ -124,30 +125,32 @@ func (h *hand) use(ctx context.Context, job task) {
 	if !job.Brief && h.rng.IntN(4) == 0 {
 		opts = append(opts, core.WithoutRenewal())
 	}
-	r := h.told.asks(job.request)
+	r := h.recorder.beginAcquire(job.request)
 	lease, err := h.locks.Acquire(ctx, job.Key, opts...)
 	if err != nil {
 		r.refused(err)
 		time.Sleep(h.upTo(20 * time.Millisecond))
 		return
 	}
-	r.got(lease)
+	r.acquired(lease)
 	stop := context.AfterFunc(lease.Context(), func() {
 		if errors.Is(context.Cause(lease.Context()), core.ErrLost) {
-			r.loses()
+			r.markLost()
 		}
 	})
 	last, careless := h.upTo(job.Hold), false
 	if !job.Brief && h.rng.IntN(16) == 0 {
 		last, careless = ttl/2+h.upTo(2*ttl), h.rng.IntN(2) == 0
 	}
-	for end := time.Now().Add(last); time.Now().Before(end) && (r.sees(lease) || careless); {
+	for end := time.Now().Add(last); time.Now().Before(end) && (r.observe(lease) || careless); {
 		time.Sleep(min(time.Until(end), ttl/10))
 	}
-	r.leaves()
+	r.beginRelease()
 	_ = lease.Release(context.Background())
 	stop()
-	r.left()
+	r.endRelease()
 }
 
-func (h *hand) upTo(d time.Duration) time.Duration { return time.Duration(h.rng.Int64N(int64(d))) + 1 }
+func (h *workerLoop) upTo(d time.Duration) time.Duration {
+	return time.Duration(h.rng.Int64N(int64(d))) + 1
+}

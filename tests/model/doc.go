@@ -1,14 +1,16 @@
-// Package model explores every course that a small RedLock can take: two clients, one key, and nodes that grant, let expire, forget,
-// are enrolled, wait in quarantine and are filled in again. Messages take as long as they like, at each node in the order in which one
-// client sent them. It is what core/internal/redlock does, with the sockets left out. Holds are exclusive here; those of readers live
-// by the same rules, side by side.
+// Package model checks the rules of core/internal/redlock exhaustively on a small model: two
+// clients and one key, on nodes that grant, expire, lose their data, are enrolled, are quarantined
+// and are repaired. Messages take any time, but one client's messages reach a node in order. Locks
+// are exclusive; read locks follow the same rules.
 //
-// What must hold in every state: no two clients hold at once, and fences grow from grant to grant.
+// Two invariants must hold in every state: no two clients hold the lock at once, and each grant has
+// a larger fencing token than the one before.
 //
-// A Rules value can leave out one rule at a time, and the explorer then finds the course that breaks a promise: so the model shows
-// that each rule is needed, and that it would see a violation if there were one.
+// [Rules] can switch off one rule at a time. The explorer then finds a trace that violates an
+// invariant, which shows that the rule is needed and that the model can detect a violation.
 //
-// Time is counted in ticks. A hold lives Life ticks at a node, and as long by its client's clock, which began to run before the request
-// was sent; so within a tick the clients' time passes first. Clocks run alike, and may be apart. Nodes are alike but for that, so
-// states that differ by their order are one.
+// Time advances in ticks. A hold lasts TTL ticks at a node. It lasts as long on the client's clock,
+// which started before the request was sent, so within a tick the clients' time passes first. All
+// clocks run at the same rate but may be offset. States that differ only in the order of their
+// nodes or clients count as one.
 package model

@@ -1,44 +1,47 @@
 package model
 
-// Finding is a course that breaks a promise.
-type Finding struct {
-	Broken string
-	Course []string // what happened, from the start
+// Violation is a trace that violates an invariant.
+type Violation struct {
+	Invariant string
+	Trace     []string // the actions from the initial state
 }
 
-// Explore goes through all states that can be reached, up to most of them. It returns how many there are, whether that
-// was all of them, and the shortest course that breaks a promise, or nil.
-func Explore(r Rules, most int) (states int, all bool, finding *Finding) {
+// Explore visits the reachable states breadth first, up to maxStates. It returns their number,
+// whether that was all of them, and the shortest violation or nil.
+func Explore(r Rules, maxStates int) (states int, all bool, violation *Violation) {
 	type visit struct {
-		from int32
-		did  string
+		from   int32
+		action string
 	}
+
 	first := r.start()
 	seen := map[key]struct{}{first.key(r.Nodes): {}}
 	queue, visits := []state{first}, []visit{{from: -1}}
+
 	for at := 0; at < len(queue); at++ {
-		if len(queue) > most {
+		if len(queue) > maxStates {
 			return len(queue), false, nil
 		}
-		r.steps(queue[at], func(s state, did, broken string) {
-			if finding != nil {
+		r.steps(queue[at], func(s state, action, violated string) {
+			if violation != nil {
 				return
 			}
 			k := s.key(r.Nodes)
-			if _, known := seen[k]; known && broken == "" {
+			if _, known := seen[k]; known && violated == "" {
 				return
 			}
+
 			seen[k] = struct{}{}
-			queue, visits = append(queue, s), append(visits, visit{int32(at), did})
-			if broken != "" {
-				finding = &Finding{Broken: broken}
+			queue, visits = append(queue, s), append(visits, visit{int32(at), action})
+			if violated != "" {
+				violation = &Violation{Invariant: violated}
 				for i := int32(len(visits) - 1); i > 0; i = visits[i].from {
-					finding.Course = append([]string{visits[i].did}, finding.Course...)
+					violation.Trace = append([]string{visits[i].action}, violation.Trace...)
 				}
 			}
 		})
-		if finding != nil {
-			return len(queue), false, finding
+		if violation != nil {
+			return len(queue), false, violation
 		}
 	}
 	return len(queue), true, nil

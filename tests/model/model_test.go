@@ -7,67 +7,66 @@ import (
 	"time"
 )
 
-// long is what make model sets: large models as well, for minutes.
+// long is set by make model. The large models take minutes.
 var long = flag.Bool("long", false, "explore the large models too")
 
-const most = 12_000_000
+const maxStates = 12_000_000
 
-func explore(t *testing.T, r Rules) *Finding {
+func explore(t *testing.T, r Rules) *Violation {
 	t.Helper()
-	began := time.Now()
-	states, all, finding := Explore(r, most)
-	t.Logf("%+v: %d states in %v", r, states, time.Since(began).Round(time.Millisecond))
-	if finding == nil && !all && !*long {
-		t.Errorf("there are more than %d states", most)
+	start := time.Now()
+	states, all, violation := Explore(r, maxStates)
+	t.Logf("%+v: %d states in %v", r, states, time.Since(start).Round(time.Millisecond))
+	if violation == nil && !all && !*long {
+		t.Errorf("there are more than %d states", maxStates)
 	}
-	return finding
+	return violation
 }
 
 var (
-	forgetful = Rules{Nodes: 3, Life: 1, Tries: 2, Losses: 2}
-	apart     = Rules{Nodes: 3, Life: 2, Tries: 2, Ticks: 2, Ahead: []byte{1}}
-	farApart  = Rules{Nodes: 3, Life: 2, Tries: 2, Ticks: 2, Ahead: []byte{5}}
-	fresh     = Rules{Nodes: 3, Life: 1, Tries: 2, Losses: 1, Start: true}
+	dataLoss  = Rules{Nodes: 3, TTL: 1, Attempts: 2, Losses: 2}
+	skewed    = Rules{Nodes: 3, TTL: 2, Attempts: 2, Ticks: 2, Ahead: []byte{1}}
+	farSkewed = Rules{Nodes: 3, TTL: 2, Attempts: 2, Ticks: 2, Ahead: []byte{5}}
+	empty     = Rules{Nodes: 3, TTL: 1, Attempts: 2, Losses: 1, Start: true}
 )
 
-// Nothing that can happen breaks a promise.
-func TestRedLockKeepsItsPromises(t *testing.T) {
-	models := []Rules{{Nodes: 3, Life: 1, Tries: 2, Losses: 1}}
+func TestRedLock_InvariantsHold(t *testing.T) {
+	models := []Rules{{Nodes: 3, TTL: 1, Attempts: 2, Losses: 1}}
 	if *long {
-		models = append(models, forgetful, apart, farApart, fresh, Rules{Nodes: 3, Life: 2, Tries: 2, Losses: 2},
-			Rules{Nodes: 3, Life: 2, Tries: 3, Losses: 2}, Rules{Nodes: 5, Life: 1, Tries: 2, Losses: 2}, Rules{Nodes: 5, Life: 1, Tries: 2, Ticks: 2, Ahead: []byte{5}})
+		models = append(models, dataLoss, skewed, farSkewed, empty, Rules{Nodes: 3, TTL: 2, Attempts: 2, Losses: 2},
+			Rules{Nodes: 3, TTL: 2, Attempts: 3, Losses: 2}, Rules{Nodes: 5, TTL: 1, Attempts: 2, Losses: 2}, Rules{Nodes: 5, TTL: 1, Attempts: 2, Ticks: 2, Ahead: []byte{5}})
 	}
 	for _, r := range models {
 		if f := explore(t, r); f != nil {
-			t.Errorf("%s:\n  %s", f.Broken, strings.Join(f.Course, "\n  "))
+			t.Errorf("%s:\n  %s", f.Invariant, strings.Join(f.Trace, "\n  "))
 		}
 	}
 }
 
-// Each rule is needed: without it a promise is broken, and the model sees it.
-func TestEachRuleIsNeeded(t *testing.T) {
+// Without any one rule an invariant is violated, and the model finds that.
+func TestRedLock_EachRuleIsNeeded(t *testing.T) {
 	for _, c := range []struct {
-		without string
-		broken  string
-		model   Rules
-		leave   func(*Rules)
+		without  string
+		violated string
+		model    Rules
+		disable  func(*Rules)
 	}{
-		{"write-back", "fence", farApart, func(r *Rules) { r.NoWriteBack = true }},
-		{"the last fence in a release", "fence", apart, func(r *Rules) { r.NoLastFence = true }},
-		{"quarantine", "two clients hold", forgetful, func(r *Rules) { r.NoQuarantine = true }},
-		{"a look at the memory", "two clients hold", forgetful, func(r *Rules) { r.NoEnrolment = true }},
-		{"the word of all nodes", "two clients hold", forgetful, func(r *Rules) { r.AnsweringAreAll = true }},
-		{"a moment at which all were new", "two clients hold", fresh, func(r *Rules) { r.SeenOnce = true }},
+		{"sending the fence", "fence", farSkewed, func(r *Rules) { r.NoWriteBack = true }},
+		{"the last fence in a release", "fence", skewed, func(r *Rules) { r.NoLastFence = true }},
+		{"quarantine", "two clients hold", dataLoss, func(r *Rules) { r.NoQuarantine = true }},
+		{"enrolment", "two clients hold", dataLoss, func(r *Rules) { r.NoEnrolment = true }},
+		{"all nodes for a first start", "two clients hold", dataLoss, func(r *Rules) { r.MajorityIsFirstStart = true }},
+		{"all nodes empty at once", "two clients hold", empty, func(r *Rules) { r.SequentialFirstStart = true }},
 	} {
 		t.Run(c.without, func(t *testing.T) {
 			if c.model.Start && !*long {
-				t.Skip("too large for make test; make model has it")
+				t.Skip("too large for make test; make model runs it")
 			}
-			c.leave(&c.model)
+			c.disable(&c.model)
 			if f := explore(t, c.model); f == nil {
-				t.Error("no promise is broken without it")
-			} else if !strings.Contains(f.Broken, c.broken) {
-				t.Errorf("%s, want %q", f.Broken, c.broken)
+				t.Error("no invariant is violated without it")
+			} else if !strings.Contains(f.Invariant, c.violated) {
+				t.Errorf("%s, want %q", f.Invariant, c.violated)
 			}
 		})
 	}

@@ -7,46 +7,46 @@ const (
 	clients  = 2
 )
 
-// message is what is under way from a client to a node.
+// message is a request in flight from a client to a node.
 type message byte
 
 const (
 	none    message = iota
-	acquire         // or a hold that is filled in
+	acquire         // also a repair
 	extend
 	release
-	undo // an acquire, and a release behind it
+	rolledBack // an acquire followed by its release
 )
 
-// vote is a node's answer in the client's round.
+// vote is a node's reply to the client's current request.
 type vote byte
 
 const (
-	silent vote = iota
+	noReply vote = iota
 	yes
 	no
 )
 
-// node is one server, with what is between it and each client.
+// node is one server, with its connection to each client.
 type node struct {
 	Ahead      byte // its clock, in ticks
-	Owner      byte // 0: nobody; else the client's number and 1
+	Owner      byte // 0 for nobody, otherwise the client's index plus 1
 	Left       byte // ticks until the hold expires
-	New        bool // it has lost its memory, and was not enrolled since
+	Empty      bool // it has lost its data and is not enrolled yet
 	Quarantine byte // ticks for which its grants do not count
-	Counter    byte // the greatest fence that it was told of
-	Seen       bool // new, by the one who looks for a first start, in the life that it lives
+	Counter    byte // the largest fencing token that it has received
+	Seen       bool // a probe for a first start has found it empty in its current epoch
 	Sent       [clients]message
 	Vote       [clients]vote
-	Fence      [clients]byte // the answer to an acquire
+	Fence      [clients]byte // the reply to an acquire
 }
 
 type phase byte
 
 const (
 	idle phase = iota
-	asking
-	telling // its fence to a majority, before it begins
+	acquiring
+	sendingFence // to a majority, before the hold begins
 	holding
 	renewing
 )
@@ -59,35 +59,35 @@ type client struct {
 
 // state is one state of the model.
 type state struct {
-	Nodes   [maxNodes]node
-	Clients [clients]client
-	Now     byte
-	Last    byte // the greatest fence that was handed out
-	Tries   byte // how many are left
-	Losses  byte
-	First   bool // all nodes have been seen to be new: a first start is under way
+	Nodes      [maxNodes]node
+	Clients    [clients]client
+	Now        byte
+	Last       byte // the largest fencing token that was handed out
+	Attempts   byte // how many remain
+	Losses     byte
+	FirstStart bool // all nodes were found empty, so a first start is in progress
 }
 
-// key is a state in few words.
+// key is a compact encoding of a state.
 type key [maxNodes + 2]uint64
 
-// key returns the same for all states that differ by the order of nodes and clients only.
-func (s *state) key(nodes int) key { return least(s.order(nodes, 0), s.order(nodes, 1)) }
+// key returns one encoding for all states that differ only in the order of nodes and clients.
+func (s *state) key(nodes int) key { return minKey(s.orderedKey(nodes, 0), s.orderedKey(nodes, 1)) }
 
-func least(a, b key) key {
+func minKey(a, b key) key {
 	if slices.Compare(a[:], b[:]) < 0 {
 		return a
 	}
 	return b
 }
 
-// order is the key with one of the clients as the first.
-func (s *state) order(nodes, first int) (k key) {
+// orderedKey returns the encoding with the given client first.
+func (s *state) orderedKey(nodes, first int) (k key) {
 	for i := range nodes {
 		k[i] = s.Nodes[i].word(first)
 	}
 	slices.Sort(k[:nodes])
-	k[maxNodes] = word(bit(s.First), s.Losses, s.Tries, s.Last, s.Now)
+	k[maxNodes] = word(bit(s.FirstStart), s.Losses, s.Attempts, s.Last, s.Now)
 	for i := range clients {
 		c := &s.Clients[first^i]
 		k[maxNodes+1] = k[maxNodes+1]<<24 | word(byte(c.Phase), c.Left, c.Fence)
@@ -100,7 +100,7 @@ func (n *node) word(first int) uint64 {
 	if owner > 0 && first == 1 {
 		owner = 3 - owner
 	}
-	w := word(bit(n.New)|bit(n.Seen)<<1|owner<<2|n.Left<<4, n.Quarantine|n.Ahead<<3, n.Counter)
+	w := word(bit(n.Empty)|bit(n.Seen)<<1|owner<<2|n.Left<<4, n.Quarantine|n.Ahead<<3, n.Counter)
 	for i := range clients {
 		c := first ^ i
 		w = w<<16 | word(byte(n.Sent[c])|byte(n.Vote[c])<<4, n.Fence[c])

@@ -5,30 +5,30 @@ import (
 	"slices"
 )
 
-// Rules says how large the model is, and which rules are left out.
+// Rules sets the size of the model, and the rules that are switched off.
 type Rules struct {
-	Nodes         int
-	Life          byte   // ticks that a hold lives
-	Tries, Losses byte   // how often at most
-	Ahead         []byte // by how many ticks the nodes' clocks are ahead; nil: there are no fences, and time has no end
-	Ticks         byte   // how many pass, with fences
-	Start         bool   // the nodes are new
+	Nodes            int
+	TTL              byte   // in ticks
+	Attempts, Losses byte   // the maximum number of acquires and of data losses
+	Ahead            []byte // the nodes' clock offsets in ticks; if nil, there are no tokens and time is unbounded
+	Ticks            byte   // how many ticks pass, if there are tokens
+	Start            bool   // the nodes begin empty
 
-	NoWriteBack     bool // a fence that most nodes are behind is handed out at once
-	NoLastFence     bool // releases and renewals tell no fence
-	NoQuarantine    bool // a node without memory grants at once
-	NoEnrolment     bool // what a node grants counts, whatever it remembers
-	AnsweringAreAll bool // it is a first start when a majority is new
-	SeenOnce        bool // it is one when each node was seen to be new, be it one after the other
+	NoWriteBack          bool // a token is handed out even if most nodes are behind it
+	NoLastFence          bool // releases and renewals carry no token
+	NoQuarantine         bool // a node that lost its data grants at once
+	NoEnrolment          bool // a node's grants count even if it lost its data
+	MajorityIsFirstStart bool // an empty majority counts as a first start
+	SequentialFirstStart bool // so do nodes that were found empty one after another
 }
 
 func (r *Rules) quorum() int  { return r.Nodes/2 + 1 }
 func (r *Rules) fences() bool { return r.Ahead != nil }
 
 func (r *Rules) start() state {
-	s := state{Tries: r.Tries, Losses: r.Losses}
+	s := state{Attempts: r.Attempts, Losses: r.Losses}
 	for i := range r.Nodes {
-		s.Nodes[i].New = r.Start
+		s.Nodes[i].Empty = r.Start
 		if i < len(r.Ahead) {
 			s.Nodes[i].Ahead = r.Ahead[i]
 		}
@@ -36,24 +36,24 @@ func (r *Rules) start() state {
 	return s
 }
 
-// emit receives a next state: what was done, and what promise it breaks, if any.
-type emit func(s state, did, broken string)
+// emit receives a successor state, the action that led to it, and the invariant it violates, if any.
+type emit func(s state, action, violated string)
 
 // steps calls next for everything that can happen in s.
 func (r *Rules) steps(s state, next emit) {
 	for c := range clients {
 		r.clientSteps(s, c, next)
 		for i := range r.Nodes {
-			r.arrives(s, c, i, next)
+			r.deliver(s, c, i, next)
 		}
 	}
-	r.memorySteps(s, next)
+	r.dataLossSteps(s, next)
 	if !r.fences() || s.Now < r.Ticks {
 		next(r.tick(s), "a tick passes", "")
 	}
 }
 
-// clientSteps are those that a client takes by itself.
+// clientSteps emits the steps that a client takes by itself.
 func (r *Rules) clientSteps(s state, c int, next emit) {
 	k := &s.Clients[c]
 	votes, against, fences := 0, 0, []byte(nil)
@@ -66,55 +66,58 @@ func (r *Rules) clientSteps(s state, c int, next emit) {
 			against++
 		}
 	}
+
 	switch {
 	case k.Phase == idle:
-		if s.Tries > 0 && !s.knows(c, r.Nodes) {
-			s.Tries--
-			*k = client{Phase: asking, Left: r.Life}
-			next(r.send(s, c, acquire), fmt.Sprintf("client %d asks", c), "")
+		if s.Attempts > 0 && !s.hasLeftovers(c, r.Nodes) {
+			s.Attempts--
+			*k = client{Phase: acquiring, Left: r.TTL}
+			next(r.send(s, c, acquire), fmt.Sprintf("client %d acquires", c), "")
 		}
 		return
-	case k.Phase == asking && votes >= r.quorum():
-		r.granted(s, c, fences, next)
-	case k.Phase == telling && votes >= r.quorum():
-		r.begin(s, c, next)
+	case k.Phase == acquiring && votes >= r.quorum():
+		r.chooseFence(s, c, fences, next)
+	case k.Phase == sendingFence && votes >= r.quorum():
+		r.beginHold(s, c, next)
 	case k.Phase == renewing && votes >= r.quorum():
 		renewed := s
-		renewed.Clients[c].Phase, renewed.Clients[c].Left = holding, r.Life
+		renewed.Clients[c].Phase, renewed.Clients[c].Left = holding, r.TTL
 		for i := range r.Nodes {
 			if n := &renewed.Nodes[i]; n.Vote[c] == no && n.Sent[c] == none {
 				n.Sent[c] = acquire
 			}
-			renewed.Nodes[i].Vote[c] = silent
+			renewed.Nodes[i].Vote[c] = noReply
 		}
-		next(renewed, fmt.Sprintf("client %d has renewed, and fills in", c), "")
+		next(renewed, fmt.Sprintf("client %d has renewed, and repairs", c), "")
 	case k.Phase == holding:
 		renews := s
 		renews.Clients[c].Phase = renewing
 		next(r.send(renews, c, extend), fmt.Sprintf("client %d renews", c), "")
 	}
+
 	if k.Phase != renewing || against > r.Nodes-r.quorum() {
-		next(r.end(s, c), fmt.Sprintf("client %d releases", c), "")
+		next(r.releaseHold(s, c), fmt.Sprintf("client %d releases", c), "")
 	}
 }
 
-// knows tells whether anything of the client's last attempt is left. Attempts have names of their own in truth.
-func (s *state) knows(c, nodes int) bool {
+// hasLeftovers reports whether anything of the client's last attempt remains. The model waits for
+// that to end, because unlike the real code it has no separate owner for each attempt.
+func (s *state) hasLeftovers(c, nodes int) bool {
 	return slices.ContainsFunc(s.Nodes[:nodes], func(n node) bool { return n.Owner == byte(c+1) || n.Sent[c] != none })
 }
 
-// send sends a message to all nodes, behind what is under way.
+// send sends a message to all nodes, after those in flight.
 func (r *Rules) send(s state, c int, m message) state {
 	for i := range r.Nodes {
 		n := &s.Nodes[i]
-		n.Vote[c] = silent
+		n.Vote[c] = noReply
 		switch {
 		case m != release:
 			if n.Sent[c] == none {
 				n.Sent[c] = m
 			}
-		case n.Sent[c] == acquire || n.Sent[c] == undo:
-			n.Sent[c] = undo
+		case n.Sent[c] == acquire || n.Sent[c] == rolledBack:
+			n.Sent[c] = rolledBack
 		case n.Owner == byte(c+1) || r.fences():
 			n.Sent[c] = release
 		default:
@@ -124,140 +127,150 @@ func (r *Rules) send(s state, c int, m message) state {
 	return s
 }
 
-func (r *Rules) end(s state, c int) state {
+func (r *Rules) releaseHold(s state, c int) state {
 	s.Clients[c].Phase, s.Clients[c].Left = idle, 0
 	return r.send(s, c, release)
 }
 
-// granted: a majority has granted the hold. Its fence is the greatest of theirs, or of the least that make a majority. The next node's
-// clock passes it by itself while the hold lives, unless it is too far ahead: then a majority is told first.
-func (r *Rules) granted(s state, c int, fences []byte, next emit) {
+// chooseFence picks the token of a hold that a majority has granted: the largest proposal of the
+// majority with the smallest ones. The nodes' clocks pass it within the TTL unless it is too far
+// ahead. In that case it is first sent to a majority.
+func (r *Rules) chooseFence(s state, c int, fences []byte, next emit) {
 	slices.Sort(fences)
 	fence := fences[r.quorum()-1]
-	behind := r.Life / 2
-	if fence > s.Now+1+r.Life/2 {
+	behind := r.TTL / 2
+	if fence > s.Now+1+r.TTL/2 {
 		behind = 0
 	}
 	s.Clients[c].Fence = fence
 	if fences[len(fences)-r.quorum()]+behind >= fence || r.NoWriteBack {
-		r.begin(s, c, next)
+		r.beginHold(s, c, next)
 		return
 	}
-	s.Clients[c].Phase = telling
-	next(r.send(s, c, extend), fmt.Sprintf("client %d tells fence %d", c, fence), "")
+	s.Clients[c].Phase = sendingFence
+	next(r.send(s, c, extend), fmt.Sprintf("client %d sends fence %d", c, fence), "")
 }
 
-// begin hands the hold out.
-func (r *Rules) begin(s state, c int, next emit) {
-	k, broken := &s.Clients[c], ""
+// beginHold gives the client its lease, and checks the invariants.
+func (r *Rules) beginHold(s state, c int, next emit) {
+	k, violated := &s.Clients[c], ""
 	if other := &s.Clients[1-c]; other.Phase >= holding {
-		broken = "two clients hold at once"
+		violated = "two clients hold at once"
 	} else if r.fences() && k.Fence <= s.Last {
-		broken = fmt.Sprintf("fence %d after %d", k.Fence, s.Last)
+		violated = fmt.Sprintf("fence %d after %d", k.Fence, s.Last)
 	}
+
 	k.Phase, s.Last = holding, max(s.Last, k.Fence)
 	for i := range r.Nodes {
-		s.Nodes[i].Vote[c] = silent
+		s.Nodes[i].Vote[c] = noReply
 	}
-	next(s, fmt.Sprintf("client %d holds with fence %d", c, k.Fence), broken)
+	next(s, fmt.Sprintf("client %d holds with fence %d", c, k.Fence), violated)
 }
 
-// arrives is what node i does with the message of client c, and its answer, which may be lost.
-func (r *Rules) arrives(s state, c, i int, next emit) {
+// deliver lets node i execute the message of client c. Its reply may be lost.
+func (r *Rules) deliver(s state, c, i int, next emit) {
 	n, k, mine := &s.Nodes[i], &s.Clients[c], byte(c+1)
 	sent := n.Sent[c]
 	if sent == none {
 		return
 	}
+
 	n.Sent[c] = none
-	answer := no
+	reply := no
 	switch sent {
-	case acquire, undo:
-		if sent == undo {
+	case acquire, rolledBack:
+		if sent == rolledBack {
 			n.Sent[c] = release
 		}
 		if n.Owner == 0 || n.Owner == mine {
-			n.Owner, n.Left = mine, r.Life
+			n.Owner, n.Left = mine, r.TTL
 			if r.fences() {
 				n.Fence[c] = max(s.Now+n.Ahead, n.Counter) + 1
 			}
-			if !n.New && n.Quarantine == 0 || r.NoEnrolment {
-				answer = yes
+			if !n.Empty && n.Quarantine == 0 || r.NoEnrolment {
+				reply = yes
 			}
 		}
 	case extend:
 		if n.Owner == mine {
-			n.Left, answer = r.Life, yes
-			r.tell(n, k.Fence)
+			n.Left, reply = r.TTL, yes
+			r.recordFence(n, k.Fence)
 		}
 	case release:
 		if n.Owner == mine {
 			n.Owner, n.Left = 0, 0
-			r.tell(n, k.Fence)
+			r.recordFence(n, k.Fence)
 		}
 	}
-	did := fmt.Sprintf("node %d: %s of client %d", i, [...]string{"", "acquire", "extend", "release", "acquire, too late,"}[sent], c)
-	if k.Phase == asking && sent == acquire || (k.Phase == renewing || k.Phase == telling) && sent == extend {
-		next(s, did+", who never hears", "")
-		n.Vote[c] = answer
-		did += [...]string{"", ": yes", ": no"}[answer]
+
+	action := fmt.Sprintf("node %d: %s of client %d", i, [...]string{"", "acquire", "extend", "release", "acquire, too late,"}[sent], c)
+	awaitsGrant := k.Phase == acquiring && sent == acquire
+	awaitsRenewal := (k.Phase == renewing || k.Phase == sendingFence) && sent == extend
+	if awaitsGrant || awaitsRenewal {
+		next(s, action+", reply lost", "")
+		n.Vote[c] = reply
+		action += [...]string{"", ": yes", ": no"}[reply]
 	}
-	if n.Vote[c] != yes || k.Phase != asking {
+	if n.Vote[c] != yes || k.Phase != acquiring {
 		n.Fence[c] = 0
 	}
-	next(s, did, "")
+	next(s, action, "")
 }
 
-func (r *Rules) tell(n *node, fence byte) {
+func (r *Rules) recordFence(n *node, fence byte) {
 	if !r.NoLastFence {
 		n.Counter = max(n.Counter, fence)
 	}
 }
 
-// memorySteps: nodes forget, and are enrolled. All of them forgetting at once is the hazard that is documented.
-func (r *Rules) memorySteps(s state, next emit) {
-	fresh := 0
+// dataLossSteps emits the steps in which nodes lose their data and are enrolled. They never all lose
+// it at once, which is a documented limit.
+func (r *Rules) dataLossSteps(s state, next emit) {
+	empty := 0
 	for i := range r.Nodes {
-		fresh += int(bit(s.Nodes[i].New))
+		empty += int(bit(s.Nodes[i].Empty))
 	}
-	if fresh == r.Nodes && !s.First && !r.SeenOnce {
+
+	if empty == r.Nodes && !s.FirstStart && !r.SequentialFirstStart {
 		seen := s
-		seen.First = true
+		seen.FirstStart = true
 		for i := range r.Nodes {
 			seen.Nodes[i].Seen = true
 		}
-		next(seen, "all nodes are seen to be new", "")
+		next(seen, "all nodes are found empty", "")
 	}
+
 	for i := range r.Nodes {
 		t := s
 		n := &t.Nodes[i]
-		if n.New && s.First && n.Seen {
-			n.New, n.Seen = false, false
+		if n.Empty && s.FirstStart && n.Seen {
+			n.Empty, n.Seen = false, false
 			next(t, fmt.Sprintf("node %d is enrolled, as at a first start", i), "")
 			t = s
 		}
-		if n.New && r.SeenOnce && !s.First && !n.Seen {
+		probing := r.SequentialFirstStart && !s.FirstStart
+		if probing && n.Empty && !n.Seen {
 			n.Seen = true
-			t.First = !slices.ContainsFunc(t.Nodes[:r.Nodes], func(n node) bool { return !n.Seen })
-			next(t, fmt.Sprintf("node %d is seen to be new", i), "")
+			t.FirstStart = !slices.ContainsFunc(t.Nodes[:r.Nodes], func(n node) bool { return !n.Seen })
+			next(t, fmt.Sprintf("node %d is found empty", i), "")
 			t = s
 		}
 		switch {
-		case n.New:
-			n.New, n.Quarantine = false, r.Life
-			if r.NoQuarantine || r.AnsweringAreAll && fresh >= r.quorum() {
+		case n.Empty:
+			n.Empty, n.Quarantine = false, r.TTL
+			if r.NoQuarantine || r.MajorityIsFirstStart && empty >= r.quorum() {
 				n.Quarantine = 0
 			}
 			next(t, fmt.Sprintf("node %d is enrolled", i), "")
-		case s.Losses > 0 && fresh < r.Nodes-1:
+		case s.Losses > 0 && empty < r.Nodes-1:
 			t.Losses--
-			*n = node{Ahead: n.Ahead, New: true, Sent: n.Sent, Vote: n.Vote, Fence: n.Fence}
-			next(t, fmt.Sprintf("node %d loses its memory", i), "")
+			*n = node{Ahead: n.Ahead, Empty: true, Sent: n.Sent, Vote: n.Vote, Fence: n.Fence}
+			next(t, fmt.Sprintf("node %d loses its data", i), "")
 		}
 	}
 }
 
-// tick lets time pass: the clients' before the nodes'.
+// tick advances time, first for the clients and then for the nodes.
 func (r *Rules) tick(s state) state {
 	if r.fences() {
 		s.Now++
@@ -265,11 +278,11 @@ func (r *Rules) tick(s state) state {
 	for c := range clients {
 		if k := &s.Clients[c]; k.Phase != idle {
 			if k.Left--; k.Left == 0 || k.Phase < holding {
-				s = r.end(s, c)
+				s = r.releaseHold(s, c)
 			} else {
-				k.Phase = holding // a renewal that has not been answered by now was none
+				k.Phase = holding // a renewal without a majority by now has failed
 				for i := range r.Nodes {
-					s.Nodes[i].Vote[c] = silent
+					s.Nodes[i].Vote[c] = noReply
 				}
 			}
 		}
