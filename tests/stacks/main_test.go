@@ -1,0 +1,15 @@
+// Package stacks_test checks cooldown and replay inside the real middleware of each framework.
+package stacks_test
+
+import (
+	"testing"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+)
+
+func TestMain(m *testing.M) {
+	gin.SetMode(gin.ReleaseMode)
+	leakcheck.Main(m)
+}
