@@ -15,7 +15,8 @@
 //
 // The handler runs under the lease's context, which ends if the lease is lost. core.FromContext
 // returns the lease. It is released when the handler returns or panics, and not when the client
-// disconnects.
+// disconnects. With [WithReplay] or [WithDetached], the client's disconnect or timeout does not end
+// the handler's context either.
 //
 // # Statuses
 //

@@ -419,3 +419,82 @@ func ExampleWithOwnerSecret() {
 	_ = grpc.WithUnaryInterceptor(grpclock.UnaryClientInterceptor(secret))
 	// Output:
 }
+
+func ExampleInt() {
+	key := grpclock.Named("order", grpclock.Int(grpclock.Field("value")))
+
+	fmt.Println(key(context.Background(), wrapperspb.String("042")))
+	fmt.Println(key(context.Background(), wrapperspb.String("+42")))
+	// Output:
+	// order:42 <nil>
+	// order:42 <nil>
+}
+
+func ExampleUUID() {
+	key := grpclock.Named("order", grpclock.UUID(grpclock.Field("value")))
+
+	fmt.Println(key(context.Background(), wrapperspb.String("8E03978E40D543E8BC936894A57F9324")))
+	// Output: order:8e03978e-40d5-43e8-bc93-6894a57f9324 <nil>
+}
+
+// A payment is finished even if its client disconnects.
+func ExampleWithDetached() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
+		grpclock.WithDetached())
+
+	call, disconnect := context.WithCancel(context.Background())
+	defer disconnect()
+	fmt.Println(intercept(call, wrapperspb.String("42"), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"},
+		func(ctx context.Context, _ any) (any, error) {
+			disconnect()
+			return "paid", ctx.Err()
+		}))
+	// Output: paid <nil>
+}
+
+// Retries may differ in any field but the amount, for which response_size stands here.
+func ExampleWithFingerprint() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("payload.body"), grpclock.WithLocker(locks),
+		grpclock.WithReplay(24*time.Hour), grpclock.WithFingerprint(grpclock.Field("response_size")))
+	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
+	defer stop()
+
+	id := &testpb.Payload{Body: []byte("8e03")}
+	for _, req := range []*testpb.SimpleRequest{
+		{Payload: id, ResponseSize: 5},
+		{Payload: id, ResponseSize: 5, FillUsername: true},
+		{Payload: id, ResponseSize: 5000},
+	} {
+		var header metadata.MD
+		_, err := client.UnaryCall(context.Background(), req, grpc.Header(&header))
+		fmt.Println(status.Code(err), header["idempotency-replayed"])
+	}
+	// Output:
+	// OK []
+	// OK [true]
+	// InvalidArgument []
+}
+
+// An event that is delivered again is a retry, whatever else has changed in it.
+func ExampleWithoutFingerprint() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("payload.body"), grpclock.WithLocker(locks),
+		grpclock.WithReplay(24*time.Hour), grpclock.WithoutFingerprint())
+	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
+	defer stop()
+
+	for attempt := range int32(2) {
+		var header metadata.MD
+		event := &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("evt_1")}, ResponseSize: attempt}
+		_, err := client.UnaryCall(context.Background(), event, grpc.Header(&header))
+		fmt.Println(status.Code(err), header["idempotency-replayed"])
+	}
+	// Output:
+	// OK []
+	// OK [true]
+}

@@ -2,6 +2,7 @@ package grpclock
 
 import (
 	"context"
+	"time"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 	"google.golang.org/grpc"
@@ -21,5 +22,17 @@ var framework = &rpc.Framework{
 	Metadata: func(ctx context.Context, name string) ([]string, error) {
 		return metadata.ValueFromIncomingContext(ctx, name), nil
 	},
-	Status: func(err error) *spb.Status { return status.Convert(err).Proto() },
+	ClientDeadline: clientDeadline,
+	Status:         func(err error) *spb.Status { return status.Convert(err).Proto() },
+}
+
+// clientDeadline returns the deadline of ctx if it is the client's timeout. grpc-go puts that on the
+// context of the transport stream, which interceptors cannot change.
+func clientDeadline(ctx context.Context) time.Time {
+	deadline, hasDeadline := ctx.Deadline()
+	timeout, hasTimeout := transportContext(ctx).Deadline()
+	if hasDeadline && hasTimeout && deadline.Equal(timeout) {
+		return deadline
+	}
+	return time.Time{}
 }

@@ -3,6 +3,7 @@ package grpclock
 import (
 	"context"
 
+	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/rpc"
 )
 
@@ -40,6 +41,16 @@ func Metadata(name string) KeyFunc { return framework.MetadataKey("Metadata", na
 // lock that another method or an HTTP route takes under that name. For your own function, the whole
 // key becomes the value.
 func Named(name string, key KeyFunc) KeyFunc { return framework.Named(name, key) }
+
+// Int reads the value of key as a decimal integer of any size and gives it one spelling, so that
+// "042" and "+42" both lock "order:42". Use it for a number in a string field or in metadata. For
+// any other value the client receives INVALID_ARGUMENT. It panics if key is a [Join].
+func Int(key KeyFunc) KeyFunc { return framework.Canonical(admit.Int, key) }
+
+// UUID reads the value of key as a UUID in any letter case, with or without hyphens, braces or
+// "urn:uuid:", and spells it in lower case with hyphens. For any other value the client receives
+// INVALID_ARGUMENT. It panics if key is a [Join].
+func UUID(key KeyFunc) KeyFunc { return framework.Canonical(admit.UUID, key) }
 
 // Join combines keys into one that is unambiguous whatever they contain. See core.JoinKey.
 func Join(keys ...KeyFunc) KeyFunc { return rpc.Join(framework, keys) }

@@ -99,6 +99,9 @@ func TestInvalidArgumentsPanic(t *testing.T) {
 		"no metadata name":  func() { grpclock.Metadata("a b") },
 		"empty name":        func() { grpclock.Named("", key) },
 		"named nil":         func() { grpclock.Named("a", nil) },
+		"int of a join":     func() { grpclock.Int(grpclock.Join(key, key)) },
+		"nil uuid":          func() { grpclock.UUID(nil) },
+		"nil fingerprint":   func() { grpclock.WithFingerprint(nil) },
 		"join of none":      func() { grpclock.Join() },
 		"join of nil":       func() { grpclock.Join(key, nil) },
 		"per no method":     func() { grpclock.PerMethod(nil) },
@@ -127,5 +130,36 @@ func TestInvalidArgumentsPanic(t *testing.T) {
 			}()
 			mistake()
 		})
+	}
+}
+
+func TestCanonicalKeys(t *testing.T) {
+	const uuid = "8e03978e-40d5-43e8-bc93-6894a57f9324"
+	field := grpclock.Field("value")
+	custom := func(_ context.Context, req any) (string, error) { return req.(*wrapperspb.StringValue).Value, nil }
+	for _, c := range []struct {
+		key         grpclock.KeyFunc
+		value, want string // want is empty if the value is rejected
+	}{
+		{grpclock.Int(field), "042", "value:42"},
+		{grpclock.Int(field), "-0", "value:0"},
+		{grpclock.Int(field), "+123456789012345678901234567890", "value:123456789012345678901234567890"},
+		{grpclock.Int(field), "4.2", ""},
+		{grpclock.Int(field), "7:42", ""},
+		{grpclock.Int(field), "", ""},
+		{grpclock.Int(grpclock.Metadata("id")), "+42", "id:42"},
+		{grpclock.Named("order", grpclock.Int(field)), "+42", "order:42"},
+		{grpclock.Int(grpclock.Named("shop:order", field)), "+42", "shop:order:42"},
+		{grpclock.Int(custom), "order:042", "order:42"},
+		{grpclock.Named("order", grpclock.Int(custom)), "042", "order:42"},
+		{grpclock.UUID(field), "{8E03978E-40D5-43E8-BC93-6894A57F9324}", "value:" + uuid},
+		{grpclock.UUID(field), "urn:uuid:" + uuid, "value:" + uuid},
+		{grpclock.UUID(field), "8e03978e40d543e8bc936894a57f9324", "value:" + uuid},
+		{grpclock.UUID(field), uuid[1:], ""},
+	} {
+		got, err := c.key(incoming("id", c.value), text(c.value))
+		if got != c.want || (c.want == "") != errors.Is(err, core.ErrInvalidKey) {
+			t.Errorf("%q: got %q, %v; want %q", c.value, got, err, c.want)
+		}
 	}
 }

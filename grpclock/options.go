@@ -46,15 +46,35 @@ func WithCooldown(d time.Duration) Option { return newOption(rpc.WithCooldown(d)
 // submission of one user. Another request with the same key receives INVALID_ARGUMENT. After a
 // failure the next call runs. It replaces [WithCooldown].
 //
-// The handler keeps running after its client disconnects, until the call's deadline. Make this the
-// outermost lock, because the handler then does not notice the loss of an outer one.
+// It implies [WithDetached]. Make it the outermost lock, because a handler whose client has left
+// does not notice the loss of an outer one.
 //
-// The response message is stored, or the status if [WithSuccess] accepts an error. Streams cannot be
-// replayed, so for them this option acts as [WithCooldown].
+// The response message is stored, or the status if [WithSuccess] accepts an error. So is the header
+// and trailer metadata that the handler sets, except for cookies. Streams cannot be replayed, so for
+// them this option acts as [WithCooldown] with [WithDetached].
 func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(keep)) }
 
-// WithMaxReplay sets the maximum size of a stored response. The default is 64 KiB. The retry of a
-// call with a larger response receives ALREADY_EXISTS. With 0, no response is stored.
+// WithDetached keeps the handler's context alive when the client disconnects or its timeout expires.
+// The context still ends with the lease, and at a deadline that the server has set. A call that is
+// waiting for the lock always ends with its client.
+//
+// A context shows only its earliest deadline, so a shorter timeout of the client hides that of an
+// outer interceptor. To limit every handler, use [core.WithMaxHold].
+func WithDetached() Option { return newOption(rpc.WithDetached()) }
+
+// WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
+// of the whole request message. Use it if retries differ in a field such as a timestamp. If key
+// fails, the client receives INVALID_ARGUMENT.
+func WithFingerprint(key KeyFunc) Option { return newOption(framework.WithFingerprint(key)) }
+
+// WithoutFingerprint makes [WithReplay] treat every call of the same method with the same key as a
+// retry, whatever its request message. A call of another method is still rejected, because its
+// response has another type.
+func WithoutFingerprint() Option { return newOption(rpc.WithoutFingerprint()) }
+
+// WithMaxReplay sets the maximum size of a stored response, including its metadata. The default is
+// 64 KiB. The retry of a call with a larger response receives ALREADY_EXISTS. With 0, no response is
+// stored.
 func WithMaxReplay(n int) Option { return newOption(rpc.WithMaxReplay(n)) }
 
 // WithRetryAfter sets the delay in the RetryInfo and the pushback of a rejection. The default, which

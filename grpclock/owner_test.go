@@ -3,6 +3,7 @@ package grpclock_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -223,5 +224,42 @@ func TestOwnerTokens_Invalid(t *testing.T) {
 	wantStatus(t, s.call(token, methodPay, order("42")), codes.Unavailable, grpclock.ReasonUnavailable) // the caller has released the lock
 	if err := other.Release(t.Context()); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestOwnerTokens_RejectionIsLoggedOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		calleeSecret []byte
+		hint         string // empty if nothing is to be logged
+	}{
+		"same secret":  {secret, ""},
+		"other secret": {another, "the same WithOwnerSecret"},
+		"no secret":    {nil, "has no WithOwnerSecret"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			backend := core.Local()
+			callee := startInstance(t, backend, handlers{}, c.calleeSecret, nil)
+			lease, err := locksOn(t, backend).Acquire(t.Context(), "order.id:42")
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer lease.Release(t.Context())
+			token := tokenFor(t, lease, secret, methodPay)
+
+			log := captureLog(t)
+			for range 20 {
+				_ = callee.call(withMetadata("latchkit-owner", token), methodPay, order("42"))
+			}
+
+			text := log.String()
+			switch {
+			case c.hint == "" && text != "":
+				t.Errorf("a valid token was logged: %s", text)
+			case c.hint != "" && (strings.Count(text, "owner token rejected") != 1 || !strings.Contains(text, c.hint)):
+				t.Errorf("want one line with %q, got: %s", c.hint, text)
+			case strings.Contains(text, token):
+				t.Errorf("the log shows the token: %s", text)
+			}
+		})
 	}
 }

@@ -18,30 +18,26 @@ func StreamServerInterceptor(key KeyFunc, opts ...Option) grpc.StreamServerInter
 
 	return func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 		method := rpc.FullMethod(info.FullMethod)
+		ctx := importOwners(ss.Context(), server, method)
 		if !server.Locks(method) {
 			// The handler may still lock with the core API, and needs the owner tokens for that.
-			outer := ss.Context()
-			if ctx := importOwners(outer, server, method); ctx != outer {
+			if len(metadata.ValueFromIncomingContext(ss.Context(), rpc.OwnerMetadata)) > 0 {
 				ss = &streamWithContext{ss, ctx}
 			}
 			return handler(srv, ss)
 		}
 
-		ctx := importOwners(latestValues{ss.Context(), ss}, server, method)
+		stream := &lockedStream{ServerStream: ss}
+		if server.OutlivesClient() {
+			stream.recorder = newMetadataRecorder(ctx)
+			ctx = stream.recorder.install(ctx)
+		}
 		return server.ServeStream(ctx, method, streamConn{ss}, func(lock *rpc.Stream) error {
-			return handler(srv, &lockedStream{ss, lock})
+			stream.lock = lock
+			return handler(srv, stream)
 		})
 	}
 }
-
-// latestValues is a stream's context with the values that the stream has now. An outer lock adds its
-// lease only at the first message.
-type latestValues struct {
-	context.Context
-	stream grpc.ServerStream
-}
-
-func (c latestValues) Value(key any) any { return c.stream.Context().Value(key) }
 
 type streamWithContext struct {
 	grpc.ServerStream
@@ -60,18 +56,18 @@ func (streamConn) Interrupted(err error) error { return status.FromContextError(
 // lockedStream is the stream that the handler sees.
 type lockedStream struct {
 	grpc.ServerStream
-	lock *rpc.Stream
+	lock     *rpc.Stream
+	recorder *metadataRecorder // nil unless the server outlives its clients
 }
 
 func (s *lockedStream) Context() context.Context { return s.lock.Context() }
 
 func (s *lockedStream) RecvMsg(m any) error { return s.lock.RecvMsg(m) }
 
-func (s *lockedStream) SendMsg(m any) error {
-	if err := s.lock.Rejection(); err != nil {
-		return err
-	}
-	return s.ServerStream.SendMsg(m)
+func (s *lockedStream) SendMsg(m any) error { return s.lock.SendMsg(m) }
+
+func (s *lockedStream) SetHeader(md metadata.MD) error {
+	return s.unlessClientLeft(s.ServerStream.SetHeader(md))
 }
 
 // SendHeader sends nothing after a rejection, because a client retries only a call that was answered
@@ -80,5 +76,14 @@ func (s *lockedStream) SendHeader(md metadata.MD) error {
 	if err := s.lock.Rejection(); err != nil {
 		return err
 	}
-	return s.ServerStream.SendHeader(md)
+	return s.unlessClientLeft(s.ServerStream.SendHeader(md))
+}
+
+// unlessClientLeft drops the error of setting metadata that a client no longer reads. See
+// [metadataRecorder].
+func (s *lockedStream) unlessClientLeft(err error) error {
+	if s.recorder != nil && s.recorder.clientLeft() {
+		return nil
+	}
+	return err
 }

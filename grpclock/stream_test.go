@@ -395,3 +395,31 @@ func TestStream_HandlerReturnsWhileReceiverWaits(t *testing.T) {
 		})
 	}
 }
+
+func TestStream_LaterMessageInAnotherSpelling(t *testing.T) {
+	var received atomic.Int32
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
+		for receive(ss) == nil {
+			received.Add(1)
+		}
+		return nil
+	}}, grpclock.Int(byOrder), grpclock.WithLocker(locktest.New(t)))
+
+	cs := s.follow(t.Context(), order("42"), order("042"), `{}`, order("43"))
+	wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+	if n := received.Load(); n != 3 {
+		t.Errorf("the handler got %d messages, want 3", n)
+	}
+}
+
+func TestStream_EarlyContextIsReentrant(t *testing.T) {
+	locks := locktest.New(t)
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
+		early := ss.Context()
+		if err := receive(ss); err != nil {
+			return err
+		}
+		return core.Do(early, locks, "order.id:42", func(context.Context) error { return nil })
+	}}, byOrder, grpclock.WithLocker(locks))
+	wantStatus(t, waitForEnd(s.follow(t.Context(), order("42"))), codes.OK, "")
+}

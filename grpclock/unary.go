@@ -22,7 +22,7 @@ func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterce
 			return handler(ctx, req)
 		}
 
-		call := &unaryCall{ctx: ctx, handler: handler, req: req}
+		call := &unaryCall{server: server, handler: handler, req: req}
 		stored, rejection := server.ServeUnary(ctx, method, req, call)
 		switch {
 		case stored != nil:
@@ -38,25 +38,32 @@ func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterce
 
 // unaryCall implements [rpc.UnaryCall].
 type unaryCall struct {
-	ctx     context.Context
+	server  *rpc.Server
 	handler grpc.UnaryHandler
 	req     any
 
-	resp any
-	err  error
+	recorder *metadataRecorder // nil unless the server outlives its clients
+	resp     any
+	err      error
 }
 
-func (c *unaryCall) Handle(ctx context.Context, detached bool) (any, error) {
-	if detached {
-		ctx = detachedContext{ctx, c.ctx}
+func (c *unaryCall) Handle(ctx context.Context) (any, error) {
+	if c.server.OutlivesClient() {
+		c.recorder = newMetadataRecorder(ctx)
+		ctx = c.recorder.install(ctx)
 	}
 	c.resp, c.err = c.handler(ctx, c.req)
 	return c.resp, c.err
 }
 
+func (c *unaryCall) Metadata() (header, trailer rpc.Metadata, ok bool) { return c.recorder.added() }
+
 // replay returns a stored response as the result of the call.
 func replay(ctx context.Context, stored *rpc.Response) (any, error) {
-	_ = grpc.SetHeader(ctx, metadata.Pairs(rpc.ReplayedHeader, "true"))
+	// These fail only if there is no client to receive the metadata.
+	_ = grpc.SetHeader(ctx, stored.Header)
+	_ = grpc.SetTrailer(ctx, stored.Trailer)
+
 	if stored.Status != nil {
 		return nil, status.ErrorProto(stored.Status)
 	}

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"strings"
+	"time"
 
 	spb "google.golang.org/genproto/googleapis/rpc/status"
 )
@@ -18,6 +19,10 @@ type Framework struct {
 	// Metadata returns the call's values for a lower-case name. Values of a name that ends in
 	// "-bin" are decoded.
 	Metadata func(ctx context.Context, name string) ([]string, error)
+
+	// ClientDeadline returns the deadline of ctx if it is the client's timeout, and the zero time if
+	// there is none or the server has set it. It is called when a call reaches the interceptor.
+	ClientDeadline func(ctx context.Context) time.Time
 
 	// Status returns the status that the client receives for a handler's non-nil error.
 	Status func(err error) *spb.Status

@@ -43,6 +43,15 @@ func PerMethod[K ~KeyFunc](f *Framework, keys map[string]K) KeyFunc {
 	return f.keyFunc(methods)
 }
 
+// Canonical returns a key function that rewrites the value of key in its canonical spelling.
+func (f *Framework) Canonical(c admit.Canonical, key KeyFunc) KeyFunc {
+	s := f.sourceOf(c.Name, key)
+	if _, isJoin := s.(joinedSource); isJoin {
+		panic(fmt.Sprintf("%[1]s: %[2]s(Join(...)): apply %[2]s to the parts of the Join instead", f.Package, c.Name))
+	}
+	return f.keyFunc(canonicalSource{c, s})
+}
+
 // MetadataKey returns a key function that reads the call's metadata. function is the adapter's name
 // for it: "Metadata" or "Header".
 func (f *Framework) MetadataKey(function, name string) KeyFunc {

@@ -22,10 +22,15 @@ type Settings struct {
 	methods   map[string]bool                                     // nil locks all methods
 	isSuccess func(ctx context.Context, resp any, err error) bool // nil accepts only OK
 	secret    []byte                                              // nil disables owner tokens
+
+	// fingerprint identifies the request of a call under replay.
+	fingerprint func(ctx context.Context, method string, req any) (string, error)
 }
 
 // DefaultSettings returns the settings before any option is applied.
-func DefaultSettings() Settings { return Settings{maxReplay: defaultMaxReplay} }
+func DefaultSettings() Settings {
+	return Settings{maxReplay: defaultMaxReplay, fingerprint: messageFingerprint}
+}
 
 // Option is an adapter's option of the same name, which documents it. The constructors panic on
 // invalid values.
@@ -59,6 +64,22 @@ func WithReplay(keep time.Duration) Option {
 func WithMaxReplay(n int) Option {
 	admit.RequireBytes("WithMaxReplay", int64(n), 0)
 	return func(s *Settings) { s.maxReplay = n }
+}
+
+// WithDetached keeps a handler running after its client has left.
+func WithDetached() Option {
+	return func(s *Settings) { s.guard.Detached = true }
+}
+
+// WithFingerprint makes replay compare the method and the result of key.
+func (f *Framework) WithFingerprint(key KeyFunc) Option {
+	fingerprint := customFingerprint(f.sourceOf("WithFingerprint", key))
+	return func(s *Settings) { s.fingerprint = fingerprint }
+}
+
+// WithoutFingerprint makes replay compare only the method.
+func WithoutFingerprint() Option {
+	return func(s *Settings) { s.fingerprint = methodFingerprint }
 }
 
 // WithRetryAfter sets the delay that a rejected client is advised to wait.

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/code"
-	"google.golang.org/protobuf/proto"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
@@ -17,6 +17,7 @@ type Server struct {
 
 	framework *Framework
 	key       source
+	tokenLog  tokenLog
 
 	// streamGuard replaces Settings.guard for streams. They cannot be replayed, so it has a
 	// cooldown instead.
@@ -26,8 +27,8 @@ type Server struct {
 // NewServer returns a Server. It panics if key is nil, naming the adapter's function.
 func (f *Framework) NewServer(function string, key KeyFunc, settings Settings) *Server {
 	s := &Server{Settings: settings, framework: f, key: f.sourceOf(function, key), streamGuard: settings.guard}
-	if s.guard.Replay > 0 {
-		s.streamGuard.Cooldown, s.streamGuard.Replay = s.guard.Replay, 0
+	if s.Replays() {
+		s.streamGuard.Cooldown, s.streamGuard.Replay, s.streamGuard.Detached = s.guard.Replay, 0, true
 	}
 	return s
 }
@@ -40,52 +41,67 @@ func (s *Server) Locks(method string) bool {
 	return s.methods[method]
 }
 
-// enter acquires the key of a call. If both results are nil, the call needs no lock.
-func (s *Server) enter(ctx context.Context, guard *admit.Guard, method string, req any) (*admit.Admission, *admit.Rejection) {
-	key, _, err := s.key.read(ctx, method, req)
+// Replays reports whether the responses of unary calls are stored.
+func (s *Server) Replays() bool { return s.guard.Replay > 0 }
+
+// OutlivesClient reports whether a handler's result still matters after its client has left.
+func (s *Server) OutlivesClient() bool { return s.guard.Detaches() || s.guard.HasCooldown() }
+
+// clientDeadline returns the deadline of ctx that a detached handler ignores, or the zero time.
+func (s *Server) clientDeadline(ctx context.Context) time.Time {
+	if !s.guard.Detaches() {
+		return time.Time{}
+	}
+	return s.framework.ClientDeadline(ctx)
+}
+
+// enter completes request from the call and acquires its key. If both results are nil, the call
+// needs no lock.
+func (s *Server) enter(ctx context.Context, guard *admit.Guard, request admit.Request, req any) (*admit.Admission, *admit.Rejection) {
+	method := request.Operation
+
+	var err error
+	request.Key, _, err = s.key.read(ctx, method, req)
 	if errors.Is(err, errNotLocked) {
 		return nil, nil
+	}
+	if err == nil && guard.Replay > 0 {
+		request.Fingerprint, err = s.fingerprint(ctx, method, req)
 	}
 	if err != nil {
 		return nil, guard.RefuseKey(ctx, err)
 	}
 
-	request := admit.Request{Key: key, Operation: method}
-	if guard.Replay > 0 {
-		if request.Fingerprint, err = messageFingerprint(method, req); err != nil {
-			return nil, guard.RefuseKey(ctx, err)
-		}
+	admission, rejection := guard.Enter(ctx, request)
+	if rejection != nil && rejection.Reason == admit.Busy {
+		s.logUnreadTokens(ctx, method)
 	}
-	return guard.Enter(ctx, request)
+	return admission, rejection
 }
 
-// messageFingerprint returns a hash of the method and the request message.
-func messageFingerprint(method string, req any) (string, error) {
-	message := asMessage(req)
-	if message == nil {
-		return "", &admit.KeyError{Reason: admit.Misuse, Text: fmt.Sprintf("WithReplay: a %T is not a protobuf message", req)}
+// report describes a handler's result for [admit.Admission.Conclude].
+func (s *Server) report(ctx context.Context, resp any, err error) admit.Report {
+	report := admit.Report{Reply: admit.OKReply, Accepted: true}
+	if err != nil {
+		report = admit.Report{Reply: admit.NoReply, Err: s.asContextError(err), InnerRejection: isRejection(err)}
 	}
 
-	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(message)
-	return admit.Fingerprint([]byte(method), data), err
-}
-
-// succeeded reports whether the handler's result means that the work must not be repeated.
-func (s *Server) succeeded(ctx context.Context, resp any, err error) bool {
-	if s.isSuccess == nil {
-		return err == nil
+	if s.isSuccess != nil && !report.InnerRejection {
+		report.Accepted = s.isSuccess(ctx, resp, err)
 	}
-	return s.isSuccess(ctx, resp, err)
+	return report
 }
 
-// asContextError makes a CANCELLED status match context.Canceled. A handler returns one if it
-// converts its context's error, or passes on the error of a call that it made with that context.
+// asContextError makes a CANCELLED or DEADLINE_EXCEEDED status match the error of package context. A
+// handler returns one if it converts its context's error, or passes on the error of a call that it
+// made with that context.
 func (s *Server) asContextError(err error) error {
-	if err == nil || errors.Is(err, context.Canceled) {
+	switch code.Code(s.framework.Status(err).GetCode()) {
+	case code.Code_CANCELLED:
+		return fmt.Errorf("%w: %w", context.Canceled, err)
+	case code.Code_DEADLINE_EXCEEDED:
+		return fmt.Errorf("%w: %w", context.DeadlineExceeded, err)
+	default:
 		return err
 	}
-	if code.Code(s.framework.Status(err).GetCode()) == code.Code_CANCELLED {
-		return fmt.Errorf("%w: %w", context.Canceled, err)
-	}
-	return err
 }

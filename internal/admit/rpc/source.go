@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/admit"
@@ -75,6 +76,56 @@ func (n namedSource) read(ctx context.Context, method string, req any) (key, val
 		return "", "", err
 	}
 	return n.name + ":" + value, value, nil
+}
+
+type canonicalSource struct {
+	canonical admit.Canonical
+	source    source
+}
+
+func (c canonicalSource) read(ctx context.Context, method string, req any) (key, value string, err error) {
+	s := c.source
+	if methods, ok := s.(perMethodSource); ok && methods[method] != nil {
+		s = methods[method]
+	}
+
+	key, value, err = s.read(ctx, method, req)
+	if err != nil {
+		return "", "", err
+	}
+
+	// The result of a user's function does not say where its name ends.
+	if isCustom(s) {
+		key, err = c.canonical.Key(key)
+		return key, admit.Escape(key), err
+	}
+
+	prefix := strings.TrimSuffix(key, value)
+	if value, err = c.canonical.Value(strings.TrimSuffix(prefix, ":"), value); err != nil {
+		return "", "", err
+	}
+	return prefix + value, value, nil
+}
+
+// messageParts returns c itself, so that the later messages of a stream are compared in their
+// canonical spelling.
+func (c canonicalSource) messageParts(method string) []source {
+	if len(c.source.messageParts(method)) == 0 {
+		return nil
+	}
+	return []source{c}
+}
+
+// isCustom reports whether s returns the key of a user's function, without a name of its own.
+func isCustom(s source) bool {
+	switch s := s.(type) {
+	case customSource:
+		return true
+	case canonicalSource:
+		return isCustom(s.source)
+	default:
+		return false
+	}
 }
 
 type joinedSource []source

@@ -87,9 +87,9 @@ func describeRejection(ctx context.Context, r *admit.Rejection) (statusCode code
 		return code.Code_ALREADY_EXISTS, ReasonCompleted, "the request was completed before"
 	case admit.Mismatch:
 		return code.Code_INVALID_ARGUMENT, ReasonMismatch, "the key belongs to another request"
-	case admit.BadKey, admit.TooLarge:
+	case admit.BadKey, admit.TooLarge, admit.BodyTimeout, admit.UnsupportedMedia:
 		return code.Code_INVALID_ARGUMENT, ReasonInvalidKey, r.Text()
-	case admit.Unavailable:
+	case admit.Unavailable, admit.Overloaded:
 		return code.Code_UNAVAILABLE, ReasonUnavailable, "the request cannot be handled now"
 	case admit.Deadline, admit.Gone:
 		// ctx may not have ended yet: a detached admission has its own timer, which can fire first.

@@ -1,10 +1,13 @@
 package rpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
@@ -13,6 +16,9 @@ import (
 type StreamConn interface {
 	// RecvMsg receives the next message into m. It returns io.EOF after the last one.
 	RecvMsg(m any) error
+
+	// SendMsg sends m.
+	SendMsg(m any) error
 
 	// Reject returns e as the framework's error, and arranges for its trailer to be sent.
 	Reject(e *Error) error
@@ -26,59 +32,89 @@ type StreamConn interface {
 //
 // A handler may receive in one goroutine, send in another, and return while both still run.
 type Stream struct {
-	server *Server
-	conn   StreamConn
-	method string
-	parts  []source // the parts of the key that are read from messages
+	server         *Server
+	conn           StreamConn
+	method         string
+	parts          []source // the parts of the key that are read from messages
+	clientDeadline time.Time
 
-	outer  context.Context // the stream's own context
-	parent context.Context // the parent of the lease's context
-	cancel context.CancelCauseFunc
+	outer        context.Context // the stream's own context
+	parent       context.Context // outer, but also ended by a rejection and by close
+	cancelParent context.CancelCauseFunc
+	early        *streamContext // the handler's context; nil if the stream is locked before it runs
 
 	// Only the receiving goroutine uses these.
 	entered    bool
 	lockedKeys []string // the keys of parts in the first message
 
+	sendAttempted, sendFailed, receiveFailed atomic.Bool
+
 	mu        sync.Mutex
-	ctx       context.Context // parent, and then the lease's context
+	ctx       context.Context         // parent, and then a child of the admission's context
+	cancel    context.CancelCauseFunc // ends ctx
 	admission *admit.Admission
-	stopWatch func() bool
 	rejection error
 	closed    bool // the handler has returned
 }
 
 // ServeStream runs handler under the lock and returns the error that ends the stream.
 func (s *Server) ServeStream(ctx context.Context, method string, conn StreamConn, handler func(*Stream) error) error {
-	stream := &Stream{server: s, conn: conn, method: method, parts: s.key.messageParts(method), outer: ctx}
-	stream.parent, stream.cancel = context.WithCancelCause(ctx)
-	stream.ctx = stream.parent
+	stream := &Stream{
+		server:         s,
+		conn:           conn,
+		method:         method,
+		parts:          s.key.messageParts(method),
+		clientDeadline: s.clientDeadline(ctx),
+		outer:          ctx,
+	}
+	stream.parent, stream.cancelParent = context.WithCancelCause(ctx)
+	stream.ctx, stream.cancel = stream.parent, stream.cancelParent
+	defer stream.close()
 
-	var success bool // If the handler panics, this stays false and the key is freed.
-	defer func() { stream.close(success) }()
-
-	if len(stream.parts) == 0 {
-		if err := stream.enter(nil); err != nil {
-			return err
+	if len(stream.parts) > 0 {
+		var deadline time.Time
+		if stream.clientDeadline.IsZero() {
+			deadline, _ = ctx.Deadline()
 		}
+		stream.early = newStreamContext(stream.parent, deadline)
+	} else if err := stream.enter(nil); err != nil {
+		return err
 	}
 
-	success, err := stream.finish(handler(stream))
-	return err
+	return stream.conclude(handler(stream))
 }
 
-// Context returns the handler's context, which is the lease's once the stream is locked.
+// Context returns the handler's context. Once the stream is locked, it has the lease and ends with
+// it, even if it was obtained earlier.
 func (s *Stream) Context() context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.admission == nil && s.early != nil {
+		return s.early
+	}
 	return s.ctx
 }
 
-// Rejection returns the stream's rejection, or nil. After a rejection the adapter must send nothing,
-// because the client would take it for the response.
+// Rejection returns the stream's rejection, or nil.
 func (s *Stream) Rejection() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.rejection
+}
+
+// SendMsg sends a message. After a rejection it sends nothing, because the client would take the
+// message for the response.
+func (s *Stream) SendMsg(m any) error {
+	if err := s.Rejection(); err != nil {
+		return err
+	}
+
+	s.sendAttempted.Store(true)
+	err := s.conn.SendMsg(m)
+	if err != nil {
+		s.sendFailed.Store(true)
+	}
+	return err
 }
 
 // RecvMsg receives a message, and returns an error instead if the lock does not cover it.
@@ -93,7 +129,10 @@ func (s *Stream) RecvMsg(m any) error {
 		return s.enter(m)
 	case err == nil:
 		return s.checkLaterMessage(m)
-	case errors.Is(err, io.EOF) && !s.entered:
+	case !errors.Is(err, io.EOF):
+		s.receiveFailed.Store(true)
+		return err
+	case !s.entered:
 		s.entered = true
 		return s.rejectKey(admit.Missing("the stream's first message"))
 	default:
@@ -104,7 +143,8 @@ func (s *Stream) RecvMsg(m any) error {
 // enter acquires the lock. req is nil if the key needs no message.
 func (s *Stream) enter(req any) error {
 	s.entered = true
-	admission, rejection := s.server.enter(s.parent, &s.server.streamGuard, s.method, req)
+	request := admit.Request{Operation: s.method, ClientDeadline: s.clientDeadline}
+	admission, rejection := s.server.enter(s.parent, &s.server.streamGuard, request, req)
 	if rejection != nil {
 		return s.reject(rejection)
 	}
@@ -113,8 +153,8 @@ func (s *Stream) enter(req any) error {
 	}
 
 	if !s.adopt(admission) {
-		admission.Leave(false, nil)
-		return s.conn.Interrupted(context.Canceled)
+		admission.Release()
+		return s.conn.Interrupted(cmp.Or(s.parent.Err(), context.Canceled))
 	}
 
 	for _, part := range s.parts {
@@ -124,8 +164,8 @@ func (s *Stream) enter(req any) error {
 	return nil
 }
 
-// adopt makes admission the stream's. It returns false if the handler has returned in the meantime,
-// in which case close will not release it.
+// adopt makes admission the stream's. It returns false if the handler has returned or its context
+// has ended in the meantime. The caller must then release admission.
 func (s *Stream) adopt(admission *admit.Admission) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,9 +173,14 @@ func (s *Stream) adopt(admission *admit.Admission) bool {
 		return false
 	}
 
-	// The handler may have taken its context before the first message. End that one with the lease.
-	s.admission, s.ctx = admission, admission.Context()
-	s.stopWatch = context.AfterFunc(s.ctx, func() { s.cancel(context.Cause(admission.Context())) })
+	// A detached admission does not end with parent, so a rejection needs this to end the handler.
+	ctx, cancel := context.WithCancelCause(admission.Context())
+	if s.early != nil && !s.early.follow(ctx) {
+		cancel(nil)
+		return false
+	}
+
+	s.admission, s.ctx, s.cancel = admission, ctx, cancel
 	return true
 }
 
@@ -144,6 +189,7 @@ func (s *Stream) adopt(admission *admit.Admission) bool {
 func (s *Stream) checkLaterMessage(req any) error {
 	// The handler may have been blocked in RecvMsg since before the lease ended.
 	if err := s.Context().Err(); err != nil {
+		s.receiveFailed.Store(true)
 		return s.conn.Interrupted(err)
 	}
 
@@ -170,47 +216,86 @@ func (s *Stream) rejectKey(err error) error {
 
 // reject records the stream's rejection and returns it.
 func (s *Stream) reject(rejection *admit.Rejection) error {
-	err := s.conn.Reject(newError(s.parent, rejection))
+	e := newError(s.parent, rejection)
+	if errors.Is(e.cause, io.EOF) {
+		e.cause = withoutEOF{e.cause}
+	}
+	err := s.conn.Reject(e)
 
 	s.mu.Lock()
 	s.rejection = err
+	cancel := s.cancel
 	s.mu.Unlock()
 
 	// The handler may be waiting on its context while another goroutine receives.
-	s.cancel(err)
+	cancel(err)
 	return err
 }
 
-// finish evaluates the handler's error. A rejection replaces it, even if the handler ignored that.
-func (s *Stream) finish(handlerErr error) (success bool, err error) {
+// withoutEOF matches everything that its error matches except io.EOF. A closed Redis connection must
+// not look like the end of the stream to a handler, which would then continue without a lock.
+type withoutEOF struct{ error }
+
+func (e withoutEOF) Is(target error) bool { return target != io.EOF && errors.Is(e.error, target) }
+
+func (e withoutEOF) As(target any) bool { return errors.As(e.error, target) }
+
+// conclude decides the outcome and returns the stream's error. A rejection replaces handlerErr, even
+// if the handler ignored the rejection.
+func (s *Stream) conclude(handlerErr error) error {
 	s.mu.Lock()
 	rejection, admission := s.rejection, s.admission
 	s.mu.Unlock()
 
 	if rejection != nil {
-		return false, rejection
+		return rejection
 	}
-	if admission == nil || isRejection(handlerErr) {
-		return false, handlerErr
+	if admission == nil {
+		return handlerErr
 	}
-	if lost := admission.Lost(s.server.asContextError(handlerErr)); lost != nil {
-		return false, s.conn.Reject(newError(s.outer, lost))
+
+	result := handlerErr
+	if s.isUndeliveredSuccess(handlerErr) {
+		result = nil
 	}
-	return s.server.succeeded(s.outer, nil, handlerErr), handlerErr
+	if rejection := admission.Conclude(s.server.report(s.outer, nil, result)); rejection != nil {
+		return s.conn.Reject(newError(s.outer, rejection))
+	}
+	return handlerErr
+}
+
+// isUndeliveredSuccess reports whether the handler failed only because its response did not reach the
+// client. A handler that ends with "return stream.Send(receipt)" has done its work, and a retry must
+// not repeat it.
+func (s *Stream) isUndeliveredSuccess(err error) bool {
+	// After a failed receive the handler did not have the whole request.
+	if err == nil || !s.sendAttempted.Load() || s.receiveFailed.Load() {
+		return false
+	}
+
+	err = s.server.asContextError(err)
+	hasOtherCause := isRejection(err) || errors.Is(err, admit.ErrMismatch) || admit.Loss(s.Context(), err) != nil
+	if hasOtherCause {
+		return false
+	}
+
+	// Whether the handler learns that the client has left from Send or from its context is a race.
+	isContextError := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+	return s.sendFailed.Load() || isContextError && s.outer.Err() != nil
 }
 
 // close releases the lock after the handler has returned or panicked.
-func (s *Stream) close(success bool) {
+func (s *Stream) close() {
 	s.mu.Lock()
 	s.closed = true
-	admission, stopWatch := s.admission, s.stopWatch
+	admission, cancel := s.admission, s.cancel
 	s.mu.Unlock()
 
 	if admission != nil {
-		stopWatch()
-		admission.Leave(success, nil)
+		admission.Release()
 	}
+	cancel(nil)
 
 	// A receiving goroutine that the handler left behind may still be waiting for the lock.
-	s.cancel(nil)
+	s.cancelParent(nil)
 }

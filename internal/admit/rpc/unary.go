@@ -1,17 +1,26 @@
 package rpc
 
-import "context"
+import (
+	"context"
+
+	"github.com/latchkit/latchkit/internal/admit"
+)
 
 // UnaryCall is a unary call in its framework.
 type UnaryCall interface {
 	// Handle runs the handler and returns its response message and error.
-	Handle(ctx context.Context, detached bool) (message any, err error)
+	Handle(ctx context.Context) (message any, err error)
+
+	// Metadata returns what the handler added to the response's metadata, or false if that cannot be
+	// replayed faithfully. It is called after Handle, and only if [Server.Replays].
+	Metadata() (header, trailer Metadata, ok bool)
 }
 
 // ServeUnary runs the handler of call under the lock. The client receives the result that is not
 // nil. If both are nil, it receives what the handler returned.
 func (s *Server) ServeUnary(ctx context.Context, method string, req any, call UnaryCall) (*Response, *Error) {
-	admission, rejection := s.enter(ctx, &s.guard, method, req)
+	request := admit.Request{Operation: method, ClientDeadline: s.clientDeadline(ctx)}
+	admission, rejection := s.enter(ctx, &s.guard, request, req)
 	if rejection != nil {
 		if response := decodeResponse(rejection.Stored); response != nil {
 			return response, nil
@@ -19,35 +28,33 @@ func (s *Server) ServeUnary(ctx context.Context, method string, req any, call Un
 		return nil, newError(ctx, rejection)
 	}
 	if admission == nil {
-		_, _ = call.Handle(ctx, false) // The adapter keeps the result.
+		_, _ = call.Handle(ctx) // The adapter keeps the result.
 		return nil, nil
 	}
+	defer admission.Release()
 
-	// If the handler panics, these keep their zero values and the key is freed.
-	var success bool
-	var stored []byte
-	defer func() { admission.Leave(success, stored) }()
+	message, err := call.Handle(admission.Context())
 
-	message, err := call.Handle(admission.Context(), s.guard.Replay > 0)
-	if isRejection(err) {
-		return nil, nil
-	}
-	if lost := admission.Lost(s.asContextError(err)); lost != nil {
-		return nil, newError(ctx, lost)
-	}
-
-	success = s.succeeded(ctx, message, err)
-	if success && s.guard.Replay > 0 {
-		stored = s.encodeResult(message, err)
+	report := s.report(ctx, message, err)
+	report.Encode = func() []byte { return s.encodeResult(call, message, err) }
+	if rejection := admission.Conclude(report); rejection != nil {
+		return nil, newError(ctx, rejection)
 	}
 	return nil, nil
 }
 
 // encodeResult returns the stored form of a handler's result, or nil if it cannot be replayed.
-func (s *Server) encodeResult(message any, err error) []byte {
-	response := Response{Message: asMessage(message)}
+func (s *Server) encodeResult(call UnaryCall, message any, err error) []byte {
+	header, trailer, ok := call.Metadata()
+	if !ok {
+		return nil
+	}
+
+	response := Response{Header: header, Trailer: trailer}
 	if err != nil {
-		response = Response{Status: s.framework.Status(err)}
+		response.Status = s.framework.Status(err)
+	} else {
+		response.Message = asMessage(message)
 	}
 
 	if stored := response.encode(); len(stored) <= s.maxReplay {

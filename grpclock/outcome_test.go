@@ -1,0 +1,285 @@
+package grpclock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"reflect"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/admit"
+)
+
+// clientTimeout is long enough for a call to reach its handler on a loaded machine.
+const clientTimeout = 500 * time.Millisecond
+
+// waitForClientToLeave blocks until the transport of the call has ended.
+func waitForClientToLeave(ctx context.Context) {
+	<-grpc.ServerTransportStreamFromContext(ctx).(interface{ Context() context.Context }).Context().Done()
+}
+
+func TestDetached_OutlivesClientTimeout(t *testing.T) {
+	t.Parallel()
+	for name, option := range map[string]grpclock.Option{
+		"WithReplay":   grpclock.WithReplay(time.Hour),
+		"WithDetached": grpclock.WithDetached(),
+	} {
+		for kind, call := range map[string]func(context.Context, *shop) error{
+			"unary":  func(ctx context.Context, s *shop) error { return s.call(ctx, methodPay, order("42")) },
+			"stream": func(ctx context.Context, s *shop) error { return waitForEnd(s.follow(ctx, order("42"))) },
+		} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				t.Parallel()
+				results := make(chan error, 1)
+				work := func(ctx context.Context) error {
+					waitForClientToLeave(ctx)
+					if deadline, ok := ctx.Deadline(); ok {
+						t.Errorf("the handler has the deadline %v", deadline)
+					}
+					results <- ctx.Err()
+					return nil
+				}
+				s := startShop(t, handlers{
+					unary: func(ctx context.Context, _ *dynamicpb.Message) error { return work(ctx) },
+					stream: func(ss grpc.ServerStream) error {
+						early := ss.Context()
+						return errors.Join(receive(ss), work(early))
+					},
+				}, byOrder, grpclock.WithLocker(locktest.New(t)), option)
+
+				ctx, cancel := context.WithTimeout(t.Context(), clientTimeout)
+				defer cancel()
+				wantStatus(t, call(ctx, s), codes.DeadlineExceeded, "")
+				if err := wait(t, results, "the handler's result"); err != nil {
+					t.Errorf("the handler's context ended with %v", err)
+				}
+			})
+		}
+	}
+}
+
+func TestDetached_EndsAtServerDeadline(t *testing.T) {
+	t.Parallel()
+	timeout := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		return h(ctx, req)
+	}
+	var runs atomic.Int32
+	s := startServer(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+		runs.Add(1)
+		<-ctx.Done()
+		return status.FromContextError(ctx.Err()).Err()
+	}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(timeout,
+		grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour),
+			grpclock.WithSuccess(func(context.Context, any, error) bool { return true })))})
+
+	// An interrupted handler is a failure whatever WithSuccess says, so the retry runs.
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	defer cancel()
+	eventually(t, "a second run", func() bool {
+		wantStatus(t, s.call(ctx, methodPay, order("42")), codes.DeadlineExceeded, "")
+		return runs.Load() == 2
+	})
+	if ctx.Err() != nil {
+		t.Error("the handler ran until the client's timeout")
+	}
+}
+
+func TestWithReplay_Metadata(t *testing.T) {
+	t.Parallel()
+	declined := status.Error(codes.FailedPrecondition, "declined")
+	for name, c := range map[string]struct {
+		result       error
+		clientLeaves bool
+	}{
+		"response":             {},
+		"accepted error":       {result: declined},
+		"client leaves midway": {clientLeaves: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var requests, runs atomic.Int32
+			requestID := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+				_ = grpc.SetHeader(ctx, metadata.Pairs("x-request-id", fmt.Sprint(requests.Add(1))))
+				return h(ctx, req)
+			}
+			first, leave := context.WithCancel(t.Context())
+			defer leave()
+			lock := grpclock.WithLocker(locktest.New(t))
+			s := startServer(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+				runs.Add(1)
+				err := grpc.SetHeader(ctx, metadata.Pairs("link", "a", "x-request-id", "upstream", "set-cookie", "session=1"))
+				if c.clientLeaves {
+					leave()
+					waitForClientToLeave(ctx)
+				}
+				err = errors.Join(err, grpc.SendHeader(ctx, metadata.Pairs("link", "b")),
+					grpc.SetTrailer(ctx, metadata.Pairs("sum-bin", "\x00\xff\r\n")))
+				if err != nil {
+					t.Error(err)
+				}
+				return c.result
+			}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(requestID,
+				grpclock.UnaryServerInterceptor(grpclock.Named("submission", byOrder), lock, grpclock.WithReplay(time.Hour),
+					grpclock.WithAcquire(core.WithWait(5*time.Second)), grpclock.WithSuccess(func(context.Context, any, error) bool { return true })),
+				grpclock.UnaryServerInterceptor(byOrder, lock, grpclock.WithDetached()))})
+
+			_ = s.call(first, methodPay, order("42"))
+			var header, trailer metadata.MD
+			err := s.call(t.Context(), methodPay, order("42"), grpc.Header(&header), grpc.Trailer(&trailer))
+			if !errors.Is(err, c.result) || runs.Load() != 1 {
+				t.Fatalf("%v after %d runs", err, runs.Load())
+			}
+
+			wantHeader := metadata.Pairs("content-type", "application/grpc", "idempotency-replayed", "true",
+				"link", "a", "link", "b", "x-request-id", "2", "x-request-id", "upstream")
+			if !reflect.DeepEqual(header, wantHeader) {
+				t.Errorf("header is %v, want %v", header, wantHeader)
+			}
+			if want := metadata.Pairs("sum-bin", "\x00\xff\r\n"); !reflect.DeepEqual(trailer, want) {
+				t.Errorf("trailer is %q, want %q", trailer, want)
+			}
+		})
+	}
+}
+
+func TestErrMismatch_IsRejectedAndNotStored(t *testing.T) {
+	t.Parallel()
+	mismatch := fmt.Errorf("charge: %w", admit.ErrMismatch)
+	s := startShop(t, handlers{
+		unary:  func(context.Context, *dynamicpb.Message) error { return mismatch },
+		stream: func(ss grpc.ServerStream) error { return errors.Join(receive(ss), mismatch) },
+	}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour),
+		grpclock.WithSuccess(func(context.Context, any, error) bool { return true }))
+
+	for range 2 {
+		_, replayed, err := s.ask(t.Context(), methodPay, order("42"))
+		wantStatus(t, err, codes.InvalidArgument, grpclock.ReasonMismatch)
+		if replayed {
+			t.Error("the mismatch was replayed")
+		}
+		wantStatus(t, waitForEnd(s.follow(t.Context(), order("42"))), codes.InvalidArgument, grpclock.ReasonMismatch)
+	}
+}
+
+func TestWithReplay_Fingerprints(t *testing.T) {
+	t.Parallel()
+	const (
+		first      = `{"order":{"id":"42","number":"5"},"card":"a"}`
+		otherCard  = `{"order":{"id":"42","number":"5"},"card":"b"}`
+		otherTotal = `{"order":{"id":"42","number":"6"},"card":"a"}`
+		noTotal    = `{"order":{"id":"42"},"card":"a"}`
+
+		replayed, mismatch = "", grpclock.ReasonMismatch
+	)
+	byTotal := grpclock.Field("order.number")
+	for name, c := range map[string]struct {
+		option grpclock.Option
+		want   map[string]string
+	}{
+		"default": {nil, map[string]string{first: replayed, otherCard: mismatch, otherTotal: mismatch}},
+		"WithFingerprint": {grpclock.WithFingerprint(byTotal),
+			map[string]string{otherCard: replayed, otherTotal: mismatch, noTotal: grpclock.ReasonInvalidKey}},
+		"WithFingerprint of another method": {grpclock.WithFingerprint(grpclock.PerMethod(map[string]grpclock.KeyFunc{methodCancel: byTotal})),
+			map[string]string{first: replayed, otherCard: mismatch}},
+		"WithoutFingerprint": {grpclock.WithoutFingerprint(), map[string]string{otherCard: replayed, otherTotal: replayed}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startShop(t, handlers{}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), c.option)
+			wantStatus(t, s.call(t.Context(), methodPay, first), codes.OK, "")
+
+			for request, reason := range c.want {
+				_, wasReplayed, err := s.ask(t.Context(), methodPay, request)
+				if reason != replayed {
+					wantStatus(t, err, codes.InvalidArgument, reason)
+				} else if err != nil || !wasReplayed {
+					t.Errorf("%s: replayed %v, %v", request, wasReplayed, err)
+				}
+			}
+			wantStatus(t, s.call(t.Context(), methodCancel, first), codes.InvalidArgument, mismatch)
+		})
+	}
+}
+
+// A stream's outcome depends on what the handler did, and not on what reached the client.
+func TestStream_OutcomeAfterClientLeft(t *testing.T) {
+	t.Parallel()
+	send := func(ss grpc.ServerStream) error { return ss.SendMsg(&emptypb.Empty{}) }
+	sendUntilError := func(ss grpc.ServerStream) error {
+		for {
+			if err := send(ss); err != nil {
+				return status.Errorf(codes.Internal, "send: %v", err)
+			}
+		}
+	}
+	contextError := func(ss grpc.ServerStream) error { return ss.Context().Err() }
+
+	for name, c := range map[string]struct {
+		sendsFirst bool
+		end        func(grpc.ServerStream) error
+		completed  bool
+	}{
+		"send fails": {end: sendUntilError, completed: true},
+		"sets metadata": {completed: true, end: func(ss grpc.ServerStream) error {
+			md := metadata.Pairs("a", "b")
+			return errors.Join(ss.SetHeader(md), ss.SendHeader(md), grpc.SetTrailer(ss.Context(), md))
+		}},
+		"context ends after a send":  {sendsFirst: true, end: contextError, completed: true},
+		"context ends before a send": {end: contextError},
+		"request is incomplete":      {sendsFirst: true, end: receive},
+		"own error after a send":     {sendsFirst: true, end: func(grpc.ServerStream) error { return errors.New("failed") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			first, leave := context.WithCancel(t.Context())
+			defer leave()
+			var runs atomic.Int32
+			s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
+				if err := receive(ss); err != nil || runs.Add(1) > 1 {
+					return err
+				}
+				if c.sendsFirst {
+					_ = send(ss)
+				}
+				leave()
+				<-ss.Context().Done()
+				return c.end(ss)
+			}}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithCooldown(time.Hour), grpclock.WithAcquire(core.WithWait(5*time.Second)))
+
+			wantStatus(t, waitForEnd(s.follow(first, order("42"))), codes.Canceled, "")
+			err := waitForEnd(s.follow(t.Context(), order("42")))
+			if c.completed {
+				wantStatus(t, err, codes.AlreadyExists, grpclock.ReasonCompleted)
+			} else {
+				wantStatus(t, err, codes.OK, "")
+			}
+		})
+	}
+}
+
+// A handler that tests for io.EOF must not take a closed Redis connection for an empty stream.
+func TestStream_RejectionIsNotEOF(t *testing.T) {
+	t.Parallel()
+	down := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
+		return nil, fmt.Errorf("%w: %w", core.ErrUnavailable, io.EOF)
+	})
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
+		if err := receive(ss); errors.Is(err, io.EOF) || !errors.Is(err, core.ErrUnavailable) {
+			t.Errorf("RecvMsg returned %v, which must match ErrUnavailable and not io.EOF", err)
+		}
+		return nil
+	}}, byOrder, grpclock.WithLocker(down))
+	wantStatus(t, waitForEnd(s.follow(t.Context(), order("42"))), codes.Unavailable, grpclock.ReasonUnavailable)
+}
