@@ -1,0 +1,461 @@
+package connectlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/latchkit/latchkit/contrib/connectlock"
+	"github.com/latchkit/latchkit/core"
+)
+
+// newLocks returns locks on a backend. A real service passes core.Redis(rdb).
+func newLocks(backend core.Backend) *core.Locks {
+	locks, err := core.New(backend)
+	if err != nil {
+		panic(err)
+	}
+	return locks
+}
+
+// orders is an example service. Its methods take an order's ID, and respond with the key they ran under.
+type orders struct{ *httptest.Server }
+
+func serveOrders(lock connect.Interceptor) orders {
+	handle := func(ctx context.Context, _ *connect.Request[wrapperspb.StringValue]) (*connect.Response[wrapperspb.StringValue], error) {
+		text := "ran without a lock"
+		if lease, ok := core.FromContext(ctx); ok {
+			text = "ran under " + lease.Key()
+		}
+		return connect.NewResponse(wrapperspb.String(text)), nil
+	}
+
+	// With generated code: mux.Handle(shopconnect.NewOrdersHandler(service, connect.WithInterceptors(lock))).
+	mux := http.NewServeMux()
+	for _, method := range []string{"/shop.Orders/Pay", "/shop.Orders/Cancel"} {
+		mux.Handle(method, connect.NewUnaryHandler(method, handle, connect.WithInterceptors(lock)))
+	}
+	return orders{httptest.NewServer(mux)}
+}
+
+func (o orders) client(method string, opts ...connect.ClientOption) *connect.Client[wrapperspb.StringValue, wrapperspb.StringValue] {
+	return connect.NewClient[wrapperspb.StringValue, wrapperspb.StringValue](o.Client(), o.URL+"/shop.Orders/"+method, opts...)
+}
+
+// call calls a method and prints the result. header has pairs of names and values.
+func (o orders) call(method, value string, header ...string) {
+	req := connect.NewRequest(wrapperspb.String(value))
+	for i := 0; i < len(header); i += 2 {
+		req.Header().Add(header[i], header[i+1])
+	}
+
+	resp, err := o.client(method).CallUnary(context.Background(), req)
+	switch {
+	case err != nil:
+		fmt.Println(err)
+	case resp.Header().Get("Idempotency-Replayed") == "true":
+		fmt.Println("replayed:", resp.Msg.Value)
+	default:
+		fmt.Println(resp.Msg.Value)
+	}
+}
+
+func Example() {
+	ctx := context.Background()
+	locks := newLocks(core.Local())
+	defer locks.Close(ctx)
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	other, _ := locks.Acquire(ctx, "order:42") // another request holds order 42
+	service.call("Pay", "42")
+
+	other.Release(ctx)
+	service.call("Pay", "42")
+	// Output:
+	// aborted: another request for this resource is being handled
+	// ran under order:42
+}
+
+func ExampleNewInterceptor() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	service.call("Pay", "")
+	// Output:
+	// ran under order:42
+	// invalid_argument: field "value" is missing or empty
+}
+
+func ExampleField() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Field("value")
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	// Output:
+	// ran under value:42
+}
+
+func ExampleHeader() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Header("Idempotency-Key")
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
+	// Output:
+	// ran under idempotency-key:8e03
+}
+
+func ExampleNamed() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	// Output:
+	// ran under order:42
+}
+
+func ExampleInt() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Int(connectlock.Field("value")))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "042")
+	service.call("Pay", "+42")
+	// Output:
+	// ran under order:42
+	// ran under order:42
+}
+
+func ExampleUUID() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.UUID(connectlock.Field("value")))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "8E03978E40D543E8BC936894A57F9324")
+	// Output:
+	// ran under order:8e03978e-40d5-43e8-bc93-6894a57f9324
+}
+
+func ExampleJoin() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Join(connectlock.Header("Tenant"), connectlock.Named("order", connectlock.Field("value")))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "42", "Tenant", "acme")
+	// Output:
+	// ran under tenant\:acme:order\:42
+}
+
+func ExamplePerMethod() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.PerMethod(map[string]connectlock.KeyFunc{
+		"/shop.Orders/Pay":    connectlock.Field("value"),
+		"/shop.Orders/Cancel": connectlock.Header("Order-Id"),
+	}))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	service.call("Cancel", "", "Order-Id", "42")
+	// Output:
+	// ran under order:42
+	// ran under order:42
+}
+
+// Without this option, the locker of core.SetDefault is used.
+func ExampleWithLocker() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	// Output:
+	// ran under order:42
+}
+
+// Calls wait for the lock instead of being rejected.
+func ExampleWithAcquire() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithAcquire(core.WithWait(5*time.Second))))
+	defer service.Close()
+
+	other, _ := locks.Acquire(context.Background(), "order:42")
+	time.AfterFunc(10*time.Millisecond, func() { other.Release(context.Background()) })
+	service.call("Pay", "42")
+	// Output:
+	// ran under order:42
+}
+
+func ExampleWithCooldown() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithCooldown(time.Minute)))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	service.call("Pay", "42")
+	service.call("Cancel", "42")
+	// Output:
+	// ran under order:42
+	// already_exists: the request was completed before
+	// ran under order:42
+}
+
+func ExampleWithReplay() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Header("Idempotency-Key")
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithReplay(24*time.Hour)))
+	defer service.Close()
+
+	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
+	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
+	service.call("Pay", "3 lamps", "Idempotency-Key", "8e03")
+	// Output:
+	// ran under idempotency-key:8e03
+	// replayed: ran under idempotency-key:8e03
+	// invalid_argument: the key belongs to another request
+}
+
+// With 0, a retry is rejected and no response is stored.
+func ExampleWithMaxReplay() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Header("Idempotency-Key")
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithReplay(24*time.Hour),
+		connectlock.WithMaxReplay(0)))
+	defer service.Close()
+
+	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
+	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
+	// Output:
+	// ran under idempotency-key:8e03
+	// already_exists: the request was completed before
+}
+
+// Retries may differ in anything but the amount.
+func ExampleWithFingerprint() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Header("Idempotency-Key")
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithReplay(24*time.Hour),
+		connectlock.WithFingerprint(connectlock.Header("Amount"))))
+	defer service.Close()
+
+	service.call("Pay", "sent at 12:00", "Idempotency-Key", "8e03", "Amount", "5")
+	service.call("Pay", "sent at 12:01", "Idempotency-Key", "8e03", "Amount", "5")
+	service.call("Pay", "sent at 12:02", "Idempotency-Key", "8e03", "Amount", "5000")
+	// Output:
+	// ran under idempotency-key:8e03
+	// replayed: ran under idempotency-key:8e03
+	// invalid_argument: the key belongs to another request
+}
+
+func ExampleWithoutFingerprint() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Header("Idempotency-Key")
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithReplay(24*time.Hour),
+		connectlock.WithoutFingerprint()))
+	defer service.Close()
+
+	service.call("Pay", "first delivery", "Idempotency-Key", "8e03")
+	service.call("Pay", "second delivery", "Idempotency-Key", "8e03")
+	// Output:
+	// ran under idempotency-key:8e03
+	// replayed: ran under idempotency-key:8e03
+}
+
+// A payment is finished even if its client disconnects, but may not take more than a minute.
+func ExampleWithDetached() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithDetached(),
+		connectlock.WithAcquire(core.WithMaxHold(time.Minute))))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	// Output:
+	// ran under order:42
+}
+
+func ExampleWithRetryAfter() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithRetryAfter(5*time.Second)))
+	defer service.Close()
+
+	other, _ := locks.Acquire(context.Background(), "order:42")
+	defer other.Release(context.Background())
+	_, err := service.client("Pay").CallUnary(context.Background(), connect.NewRequest(wrapperspb.String("42")))
+
+	var rejection *connect.Error
+	if errors.As(err, &rejection) {
+		fmt.Println(rejection.Code(), rejection.Meta().Get("Grpc-Retry-Pushback-Ms"))
+	}
+	// Output:
+	// aborted 5000
+}
+
+func ExampleWithMethods() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithMethods("/shop.Orders/Pay")))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	service.call("Cancel", "42")
+	// Output:
+	// ran under order:42
+	// ran without a lock
+}
+
+func ExampleWithPerMethod() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithPerMethod()))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	service.call("Cancel", "42")
+	// Output:
+	// ran under /shop.Orders/Pay order:42
+	// ran under /shop.Orders/Cancel order:42
+}
+
+// Calls are rejected while a fallback can only lock within this process.
+func ExampleWithAllowDegraded() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithAllowDegraded(false)))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	// Output:
+	// ran under order:42
+}
+
+// A declined payment is final, so its repetitions are rejected too.
+func ExampleWithSuccess() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithCooldown(time.Minute),
+		connectlock.WithSuccess(func(_ context.Context, _ any, err error) bool {
+			return err == nil || connect.CodeOf(err) == connect.CodeFailedPrecondition
+		})))
+	defer service.Close()
+
+	service.call("Pay", "42")
+	service.call("Pay", "42")
+	// Output:
+	// ran under order:42
+	// already_exists: the request was completed before
+}
+
+// A service that holds order 42 calls another that also locks order 42.
+func ExampleNewClientInterceptor() {
+	ctx := context.Background()
+	backend := core.Local()
+	caller, callee := newLocks(backend), newLocks(backend)
+	defer caller.Close(ctx)
+	defer callee.Close(ctx)
+
+	secret := connectlock.WithOwnerSecret([]byte("at least 16 bytes, the same on both ends"))
+	key := connectlock.Named("order", connectlock.Field("value"))
+	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(callee), secret))
+	defer service.Close()
+	client := service.client("Pay", connect.WithInterceptors(connectlock.NewClientInterceptor(secret)))
+
+	err := core.Do(ctx, caller, "order:42", func(ctx context.Context) error {
+		resp, err := client.CallUnary(ctx, connect.NewRequest(wrapperspb.String("42")))
+		if err == nil {
+			fmt.Println(resp.Msg.Value)
+		}
+		return err
+	})
+	fmt.Println(err)
+	// Output:
+	// ran under order:42
+	// <nil>
+}
+
+// Both ends get the same secret. See NewClientInterceptor for a complete example.
+func ExampleWithOwnerSecret() {
+	secret := connectlock.WithOwnerSecret([]byte("at least 16 bytes, the same on both ends"))
+
+	_ = connect.WithInterceptors(connectlock.NewInterceptor(connectlock.Field("order.id"), secret)) // callee
+	_ = connect.WithInterceptors(connectlock.NewClientInterceptor(secret))                          // caller
+	// Output:
+}

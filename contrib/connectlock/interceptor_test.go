@@ -1,0 +1,291 @@
+package connectlock_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"connectrpc.com/connect"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
+
+	"github.com/latchkit/latchkit/contrib/connectlock"
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/locktest"
+)
+
+func succeed(context.Context, *request) (*response, error) { return newResponse("paid"), nil }
+
+func TestWithReplay_AllProtocolsAndCodecs(t *testing.T) {
+	t.Parallel()
+	var runs atomic.Int32
+	s := startShop(t)
+	s.handleUnary(methodPay, func(context.Context, *request) (*response, error) {
+		runs.Add(1)
+		resp := newResponse("paid")
+		resp.Header()["Link"] = []string{"a", "b"}
+		resp.Header().Set("Set-Cookie", "session=1")
+		resp.Trailer().Set("Sum-Bin", connect.EncodeBinaryHeader([]byte{0, 255}))
+		return resp, nil
+	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithReplay(time.Hour)))
+	if _, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42")); err != nil {
+		t.Fatal(err)
+	}
+
+	for name, protocol := range protocols {
+		for _, codec := range []connect.ClientOption{connect.WithClientOptions(), connect.WithProtoJSON()} {
+			resp, err := s.client(methodPay, protocol, codec).CallUnary(t.Context(), newRequest("42"))
+			if err != nil || resp.Msg.Value != "paid" || runs.Load() != 1 {
+				t.Fatalf("%s: %v, %v after %d runs", name, resp, err, runs.Load())
+			}
+
+			header := resp.Header()
+			if !slices.Equal(header["Link"], []string{"a", "b"}) || header.Get("Idempotency-Replayed") != "true" || header["Set-Cookie"] != nil {
+				t.Errorf("%s: header is %v", name, header)
+			}
+			if got := resp.Trailer().Get("Sum-Bin"); got != "AP8" {
+				t.Errorf("%s: trailer is %q", name, got)
+			}
+		}
+	}
+}
+
+func TestWithReplay_AcceptedError(t *testing.T) {
+	t.Parallel()
+	var runs atomic.Int32
+	s := startShop(t)
+	s.handleUnary(methodPay, func(context.Context, *request) (*response, error) {
+		runs.Add(1)
+		err := connect.NewError(connect.CodeFailedPrecondition, errors.New("declined"))
+		detail, _ := connect.NewErrorDetail(&errdetails.Help{})
+		err.AddDetail(detail)
+		err.Meta().Set("Decline-Code", "51")
+		return nil, err
+	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithReplay(time.Hour),
+		connectlock.WithSuccess(func(_ context.Context, resp any, err error) bool {
+			return resp == nil && connect.CodeOf(err) == connect.CodeFailedPrecondition
+		})))
+
+	for name, protocol := range protocols {
+		_, err := s.client(methodPay, protocol).CallUnary(t.Context(), newRequest("42"))
+		var got *connect.Error
+		if !errors.As(err, &got) || got.Error() != "failed_precondition: declined" || runs.Load() != 1 {
+			t.Fatalf("%s: %v after %d runs", name, err, runs.Load())
+		}
+		if len(got.Details()) != 1 || got.Details()[0].Type() != "google.rpc.Help" || got.Meta().Get("Decline-Code") != "51" {
+			t.Errorf("%s: details %v, metadata %v", name, got.Details(), got.Meta())
+		}
+	}
+}
+
+func TestWithReplay_InvalidBinaryHeaderIsCompleted(t *testing.T) {
+	t.Parallel()
+	s := startShop(t)
+	s.handleUnary(methodPay, func(context.Context, *request) (*response, error) {
+		resp := newResponse("paid")
+		resp.Header().Set("Sum-Bin", "not base64!")
+		return resp, nil
+	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithReplay(time.Hour)))
+
+	if _, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42")); err != nil {
+		t.Fatal(err)
+	}
+	_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))
+	wantRejection(t, err, connect.CodeAlreadyExists, connectlock.ReasonCompleted)
+}
+
+func TestWithDetached_Deadlines(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		client, server time.Duration
+		hasDeadline    bool
+	}{
+		"client's":                 {client: 20 * time.Second},
+		"server's":                 {server: time.Minute, hasDeadline: true},
+		"server's before client's": {client: time.Minute, server: 40 * time.Second, hasDeadline: true},
+	} {
+		for protocolName, protocol := range protocols {
+			t.Run(name+"/"+protocolName, func(t *testing.T) {
+				s := startShop(t)
+				s.handleUnary(methodPay, func(ctx context.Context, _ *request) (*response, error) {
+					if _, ok := ctx.Deadline(); ok != c.hasDeadline {
+						t.Errorf("the handler has a deadline: %v, want %v", ok, c.hasDeadline)
+					}
+					return newResponse(""), nil
+				}, serverTimeout(c.server), connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithDetached()))
+
+				ctx, cancel := serverTimeout(c.client).apply(t.Context())
+				defer cancel()
+				if _, err := s.client(methodPay, protocol).CallUnary(ctx, newRequest("42")); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+	}
+}
+
+// A stream handler gets its context before the first message is received.
+func TestStream_ContextFollowsLease(t *testing.T) {
+	t.Parallel()
+	locks := locktest.New(t)
+	s := startShop(t)
+	s.handleUpload(methodPay, func(ctx context.Context, in *clientStream) (*response, error) {
+		child, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		if _, ok := core.FromContext(ctx); ok {
+			t.Error("there is a lease before the first message")
+		}
+
+		in.Receive()
+		if lease, ok := core.FromContext(child); !ok || lease.Key() != "order:42" {
+			t.Errorf("the lease is %v", lease)
+		}
+		if err := core.Do(ctx, locks, "order:42", func(context.Context) error { return nil }); err != nil {
+			t.Errorf("the context is not reentrant: %v", err)
+		}
+
+		_ = locks.ForceRelease(t.Context(), "order:42")
+		<-child.Done()
+		if !errors.Is(context.Cause(ctx), core.ErrLost) || !errors.Is(context.Cause(child), core.ErrLost) {
+			t.Errorf("the causes are %v and %v", context.Cause(ctx), context.Cause(child))
+		}
+		return nil, ctx.Err()
+	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locks)))
+
+	wantRejection(t, upload(s.client(methodPay).CallClientStream(t.Context()), "42"), connect.CodeAborted, connectlock.ReasonLeaseLost)
+}
+
+func TestStream_HandlerIgnoresErr(t *testing.T) {
+	t.Parallel()
+	locks := locktest.New(t)
+	holdKey(t, locks, "order:7")
+	var received atomic.Int32
+	s := startShop(t)
+	s.handleUpload(methodPay, func(ctx context.Context, in *clientStream) (*response, error) {
+		for in.Receive() {
+			received.Add(1)
+		}
+		if ctx.Err() == nil {
+			t.Error("the context of a rejected stream has not ended")
+		}
+		return newResponse("done"), nil
+	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locks), connectlock.WithReplay(time.Hour)))
+
+	for protocolName, protocol := range protocols {
+		for name, c := range map[string]struct {
+			ids      []string
+			received int32
+			code     connect.Code
+			reason   string
+		}{
+			"busy":        {[]string{"7"}, 0, connect.CodeAborted, connectlock.ReasonBusy},
+			"no message":  {nil, 0, connect.CodeInvalidArgument, connectlock.ReasonInvalidKey},
+			"no key":      {[]string{""}, 0, connect.CodeInvalidArgument, connectlock.ReasonInvalidKey},
+			"other order": {[]string{"42", "", "42", "43"}, 3, connect.CodeInvalidArgument, connectlock.ReasonInvalidKey},
+		} {
+			t.Run(protocolName+"/"+name, func(t *testing.T) {
+				received.Store(0)
+				wantRejection(t, upload(s.client(methodPay, protocol).CallClientStream(t.Context()), c.ids...), c.code, c.reason)
+				if received.Load() != c.received {
+					t.Errorf("the handler got %d messages, want %d", received.Load(), c.received)
+				}
+			})
+		}
+	}
+}
+
+func TestRejection_HidesCauseFromClient(t *testing.T) {
+	t.Parallel()
+	busy := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
+		return nil, &core.NotAcquiredError{Key: "secret-key"}
+	})
+	outer := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			resp, err := next(ctx, req)
+			if !errors.Is(err, core.ErrNotAcquired) {
+				t.Errorf("an outer interceptor got %v", err)
+			}
+			return resp, err
+		}
+	})
+	s := startShop(t)
+	s.handleUnary(methodPay, succeed, outer, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(busy)))
+
+	_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))
+	var got *connect.Error
+	if !errors.As(err, &got) || got.Message() != "another request for this resource is being handled" {
+		t.Fatalf("the client got %v", err)
+	}
+	if pushback := got.Meta().Get("Grpc-Retry-Pushback-Ms"); pushback != "1000" {
+		t.Errorf("pushback is %q", pushback)
+	}
+}
+
+func TestNewInterceptor_DoesNotLock(t *testing.T) {
+	t.Parallel()
+	closed := connectlock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
+		return nil, core.ErrClosed
+	}))
+	lock := connectlock.NewInterceptor(byOrder, closed)
+
+	s := startShop(t)
+	s.handleUnary(methodPay, succeed, lock)
+	s.handleUnary("/grpc.health.v1.Health/Check", succeed, lock)
+	s.handleUnary("/shop.Orders/List", succeed, connectlock.NewInterceptor(byOrder, closed, connectlock.WithMethods(methodPay)))
+	s.handleUnary("/shop.Orders/Get", succeed,
+		connectlock.NewInterceptor(connectlock.PerMethod(map[string]connectlock.KeyFunc{methodPay: byOrder}), closed))
+	s.handleUnary("/shop.Orders/Ping", succeed)
+
+	for name, client := range map[string]*connect.Client[message, message]{
+		"a health check":          s.client("/grpc.health.v1.Health/Check"),
+		"not in WithMethods":      s.client("/shop.Orders/List"),
+		"not in PerMethod":        s.client("/shop.Orders/Get"),
+		"interceptor on a client": s.client("/shop.Orders/Ping", connect.WithInterceptors(lock)),
+	} {
+		if _, err := client.CallUnary(t.Context(), newRequest("42")); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))
+	wantRejection(t, err, connect.CodeUnavailable, connectlock.ReasonUnavailable)
+}
+
+func TestOwnerTokens(t *testing.T) {
+	t.Parallel()
+	backend := core.Local()
+	caller, callee := newLocks(backend), newLocks(backend)
+	t.Cleanup(func() { _ = errors.Join(caller.Close(context.Background()), callee.Close(context.Background())) })
+	held := holdKey(t, caller, "order:42")
+
+	secret := connectlock.WithOwnerSecret([]byte("a secret that both ends know"))
+	lock := connectlock.NewInterceptor(byOrder, connectlock.WithLocker(callee), secret)
+	check := func(ctx context.Context, tokens []string) (*response, error) {
+		if lease, _ := core.FromContext(ctx); lease.Fence() != held.Fence() || tokens != nil {
+			t.Errorf("the handler has the fence %d, want %d; it sees the tokens %q", lease.Fence(), held.Fence(), tokens)
+		}
+		return newResponse(""), nil
+	}
+	s := startShop(t)
+	s.handleUnary(methodPay, func(ctx context.Context, req *request) (*response, error) {
+		return check(ctx, req.Header().Values("Latchkit-Owner"))
+	}, lock)
+	s.handleUpload("/shop.Uploads/Add", func(ctx context.Context, in *clientStream) (*response, error) {
+		in.Receive()
+		return check(ctx, in.RequestHeader().Values("Latchkit-Owner"))
+	}, lock)
+
+	sendsTokens := connect.WithInterceptors(connectlock.NewClientInterceptor(secret))
+	if err := upload(s.client("/shop.Uploads/Add", sendsTokens).CallClientStream(held.Context()), "42"); err != nil {
+		t.Errorf("stream: %v", err)
+	}
+	req := newRequest("42")
+	if _, err := s.client(methodPay, sendsTokens).CallUnary(held.Context(), req); err != nil {
+		t.Errorf("unary: %v", err)
+	}
+
+	// The same request, sent without the lease, must not carry the earlier token.
+	_, err := s.client(methodPay, sendsTokens).CallUnary(t.Context(), req)
+	wantRejection(t, err, connect.CodeAborted, connectlock.ReasonBusy)
+}

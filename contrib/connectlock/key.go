@@ -1,0 +1,63 @@
+package connectlock
+
+import (
+	"context"
+
+	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/rpc"
+)
+
+// KeyFunc returns the key of a call from its context, its request message, or both. req is the
+// message itself and not the connect.Request around it. The function is called concurrently and must
+// not modify req. If it returns an error or an empty key, the client receives INVALID_ARGUMENT,
+// without the error's text. A key may have up to 4 KB.
+//
+// In a stream it is called for every message. The first must have the key. For a later message
+// without a key, return "" and no error, because an error rejects the stream.
+//
+// The key functions of this package return "name:value" and escape colons, backslashes and braces
+// in the value, so that a client can reach neither another name nor a chosen Redis Cluster slot. The
+// result of your own function is used as it is. Wrap it in [Named] to have it escaped.
+type KeyFunc func(ctx context.Context, req any) (string, error)
+
+// Field reads a field of the request by its dotted path of names in the .proto file:
+// Field("order.id") gives "order.id:42". The field may be a string, bytes, an integer, an enum (its
+// number) or a bool, and may be a member of a oneof.
+//
+// The client receives INVALID_ARGUMENT if the field or a message on its path is not set, or if the
+// value is empty. For a field without presence, such as a plain proto3 field, zero and false count
+// as not set. The client receives INTERNAL if the request type has no such field, or if the field is
+// repeated, a map or of another type.
+func Field(path string) KeyFunc { return framework.Field(path) }
+
+// Header reads a request header, ignoring the case of name: Header("Idempotency-Key") gives
+// "idempotency-key:value", the same key as grpclock.Metadata. The client receives INVALID_ARGUMENT if
+// the value is missing or empty, or is sent several times with different values.
+//
+// The value of a name that ends in "-bin" is decoded from base64. An idempotency key is the same with
+// and without quotation marks.
+//
+// To read a header in your own key function, call the result with that function's context.
+func Header(name string) KeyFunc { return framework.MetadataKey("Header", name) }
+
+// Named replaces the name of a key: Named("order", Field("order.id")) gives "order:42", the same
+// lock that another method or an HTTP route takes under that name. For your own function, the whole
+// key becomes the value.
+func Named(name string, key KeyFunc) KeyFunc { return framework.Named(name, key) }
+
+// Int reads the value of key as a decimal integer of any size and gives it one spelling, so that
+// "042" and "+42" both lock "order:42". Use it for a number in a string field or in a header. For
+// any other value the client receives INVALID_ARGUMENT. It panics if key is a [Join].
+func Int(key KeyFunc) KeyFunc { return framework.Canonical(admit.Int, key) }
+
+// UUID reads the value of key as a UUID in any letter case, with or without hyphens, braces or
+// "urn:uuid:", and spells it in lower case with hyphens. For any other value the client receives
+// INVALID_ARGUMENT. It panics if key is a [Join].
+func UUID(key KeyFunc) KeyFunc { return framework.Canonical(admit.UUID, key) }
+
+// Join combines keys into one that is unambiguous whatever they contain. See core.JoinKey.
+func Join(keys ...KeyFunc) KeyFunc { return rpc.Join(framework, keys) }
+
+// PerMethod selects a key function by the full name of the method, such as "/shop.Orders/Pay".
+// Methods that are not in the map run without a lock.
+func PerMethod(keys map[string]KeyFunc) KeyFunc { return rpc.PerMethod(framework, keys) }

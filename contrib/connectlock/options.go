@@ -1,0 +1,116 @@
+package connectlock
+
+import (
+	"context"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/admit/rpc"
+)
+
+// Option configures an interceptor. Options panic on invalid values.
+type Option func(*config)
+
+type config struct{ settings rpc.Settings }
+
+func newOption(apply rpc.Option) Option { return func(c *config) { apply(&c.settings) } }
+
+func newSettings(opts []Option) rpc.Settings {
+	c := config{rpc.DefaultSettings()}
+	for _, apply := range opts {
+		if apply != nil {
+			apply(&c)
+		}
+	}
+	return c.settings
+}
+
+// WithLocker sets the locker. The default is [core.Default] at the time of each call. If there is
+// none, the client receives INTERNAL.
+func WithLocker(l core.Locker) Option { return newOption(rpc.WithLocker(l)) }
+
+// WithAcquire adds options to each Acquire, such as [core.WithWait] to queue calls instead of
+// rejecting them. An option that the backend does not support fails each call with INTERNAL.
+func WithAcquire(opts ...core.Option) Option { return newOption(rpc.WithAcquire(opts)) }
+
+// WithCooldown rejects repetitions of a successful call with ALREADY_EXISTS for d, which may be up to
+// 31 days. Zero disables it. After a failure or a lost lease the next call runs at once.
+//
+// The cooldown applies to the method and the key, while the lock applies to the key alone: after Pay
+// a second Pay is rejected, but Cancel of the same order runs. That takes a second key, and so a
+// second round trip.
+func WithCooldown(d time.Duration) Option { return newOption(rpc.WithCooldown(d)) }
+
+// WithReplay stores the response of a successful call for keep, from 5 s to 31 days, and replays it
+// to retries with the header "idempotency-replayed". Zero disables it. The key must identify one
+// submission of one user. Another request with the same key receives INVALID_ARGUMENT. After a
+// failure the next call runs. It replaces [WithCooldown].
+//
+// It implies [WithDetached]. Make it the outermost lock, because a handler whose client has left
+// does not notice the loss of an outer one.
+//
+// The response message is stored, or the status if [WithSuccess] accepts an error. So are the headers
+// and trailers that the handler sets, except for cookies. An outer interceptor must read a replayed
+// message with the response's Any method, because the response is not a *connect.Response.
+//
+// Streams cannot be replayed, so for them this option acts as [WithCooldown] with [WithDetached].
+func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(keep)) }
+
+// WithDetached keeps the handler's context alive when the client disconnects or its timeout expires.
+// The context still ends with the lease, and at a deadline that the server has set. A call that is
+// waiting for the lock always ends with its client.
+//
+// A context shows only its earliest deadline, so a shorter timeout of the client hides that of an
+// outer interceptor. connect also does not reveal who set a deadline. If the request has a timeout
+// header, the deadline counts as the server's only if it is earlier than that timeout by more than
+// half of the timeout, and by at least 500 ms, or by more than 5 s. To limit every handler exactly,
+// use [core.WithMaxHold].
+func WithDetached() Option { return newOption(rpc.WithDetached()) }
+
+// WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
+// of the whole request message. Use it if retries differ in a field such as a timestamp. If key
+// fails, the client receives INVALID_ARGUMENT.
+func WithFingerprint(key KeyFunc) Option { return newOption(framework.WithFingerprint(key)) }
+
+// WithoutFingerprint makes [WithReplay] treat every call of the same method with the same key as a
+// retry, whatever its request message. A call of another method is still rejected, because its
+// response has another type.
+func WithoutFingerprint() Option { return newOption(rpc.WithoutFingerprint()) }
+
+// WithMaxReplay sets the maximum size of a stored response, including its metadata. The default is
+// 64 KiB. The retry of a call with a larger response receives ALREADY_EXISTS. With 0, no response is
+// stored.
+func WithMaxReplay(n int) Option { return newOption(rpc.WithMaxReplay(n)) }
+
+// WithRetryAfter sets the delay in the RetryInfo and the pushback of a rejection. The default, which
+// 0 selects too, is 1 s. The delay never exceeds the rest of the holder's lease. The rest of a
+// cooldown or of a RedLock quarantine is always reported exactly.
+func WithRetryAfter(d time.Duration) Option { return newOption(rpc.WithRetryAfter(d)) }
+
+// WithMethods locks only the given methods. They are named in full, such as "/shop.Orders/Pay".
+// Generated code has constants for these names.
+func WithMethods(fullMethods ...string) Option {
+	return newOption(framework.WithMethods(fullMethods))
+}
+
+// WithPerMethod makes the method part of the key, so that Pay and Cancel of one order may run
+// concurrently.
+func WithPerMethod() Option { return newOption(rpc.WithPerMethod()) }
+
+// WithAllowDegraded sets whether a call runs when a fallback grants its lock without Redis. The
+// default is true. With false, the client receives UNAVAILABLE.
+func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegraded(allow)) }
+
+// WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default
+// only OK does. success receives the handler's response message and error. resp is nil for streams.
+func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Option {
+	return newOption(rpc.WithSuccess(success))
+}
+
+// WithOwnerSecret lets a server share the locks of the services that call it. Give the same secret,
+// of at least 16 bytes, to the server's interceptor and to the callers' [NewClientInterceptor].
+//
+// Anyone with the secret can act for any holder whose tokens they see. Share it only between
+// services that trust each other, and encrypt their connections. See "Calls between services" in the
+// package documentation.
+func WithOwnerSecret(secret []byte) Option { return newOption(framework.WithOwnerSecret(secret)) }
