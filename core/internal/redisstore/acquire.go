@@ -4,165 +4,184 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Acquire implements driver.Backend.
+// errNeedsScript means that plain commands could not decide an acquisition. The key has just become
+// free, has several holders, or was set by an earlier attempt; or the fence counter is ahead of the
+// clock and must be saved before the next token is issued; or a command was refused for a reason
+// that may not apply to the script.
+var errNeedsScript = errors.New("the script has to decide")
+
+// Acquire implements [driver.Backend].
 func (s *Store) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	grant, _, err := s.AcquireAnd(ctx, h, nil)
 	return grant, err
 }
 
-// AcquireAnd is Acquire with commands that the server carries out behind it, on the same connection. They are returned with a grant.
-// Callers that meet share them, so all have to give the same check, and none with h.Replicas.
-func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, check func() []redis.Cmder) (grant driver.Grant, checks []redis.Cmder, err error) {
+// AcquireAnd is like [Store.Acquire], and runs the commands that followUp returns afterwards, on the
+// same connection. With a grant it returns them with their replies.
+//
+// Concurrent calls share one set of these commands, so they must all pass the same followUp, and
+// must not set h.Replicas.
+func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, followUp func() []redis.Cmder) (driver.Grant, []redis.Cmder, error) {
 	r := requestFor(ctx, h)
-	r.check = check
-	if h.Replicas > 0 {
-		grant, err = s.acquireReplicated(r, h)
-	} else {
-		grant, err = s.acquire(r, h)
+	r.followUp = followUp
+	r.waitForReplicas(h)
+	if err := s.router.prepare(r); err != nil {
+		return driver.Grant{}, nil, err
+	}
+
+	grant, err := s.acquire(r, h)
+	if err == nil {
+		s.router.noteWrite()
+		r.keySet = true
+		if err = s.checkReplicas(r, h, "the lock"); err != nil {
+			grant = driver.Grant{} // the engine releases it
+		}
 	}
 	grant.Repeated = r.replyLost
 	if err == nil {
-		return grant, r.checks, nil
+		return grant, r.followUps, nil
+	}
+
+	if busy, ok := err.(*driver.NotAcquiredError); ok && !s.hearsReleases() { //nolint:errorlint // it is never wrapped here
+		busy.Silent = true
 	}
 	if errors.Is(err, driver.ErrDenied) || errors.Is(err, driver.ErrConflict) {
-		_, _ = s.Release(ctx, h, driver.After{}) // it failed halfway, and such errors look as if nothing had been done
+		// The engine takes these errors to mean that nothing was written, but the call may have failed
+		// halfway.
+		_, _ = s.Release(ctx, h, driver.After{})
 	}
 	return grant, nil, err
 }
 
 func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err error) {
 	second := r.deadline.Unix()
-	if s.isBatchable(h) && !h.Fair && h.Turn == "" && s.ahead.Load() != second {
+	ignoresQueue := !h.Fair && h.Turn == ""
+	clockIsUsable := !s.timeRefused.Load() && s.counterAheadAt.Load() != second
+	if s.isBatchable(h) && ignoresQueue && clockIsUsable && !s.router.hooks.rewritesKeys {
 		if grant, err = s.acquireWithSetNX(r, h); err != errNeedsScript {
 			return grant, err
 		}
 	}
+
+	var join any = ""
+	if h.Join != "" {
+		join = &secret{value: []byte(h.Join)}
+	}
 	r.batch = single
-	reply, err := s.scripts.acquire.run(&s.router, r, h.Kind.String(), h.Limit, h.Turn, h.Fair, h.Join, s.rank, s.nodes)
+	reply, err := s.scripts.acquire.run(&s.router, r, h.Kind.String(), h.Limit, h.Turn, h.Fair, join, s.rank, s.nodes)
 	if err != nil {
 		return grant, err
 	}
-	if reply.text(0) == "refused" {
+	if reply.status() == statusRefused {
 		return grant, notAcquired(h.Key, reply.text(1), reply.number(2))
 	}
+
 	grant.Fence, grant.Ahead = reply.number(1), reply.number(2) > 0
 	if grant.Ahead {
-		s.ahead.Store(second)
+		s.counterAheadAt.Store(second)
 	}
-	if reply.text(0) == "held" && grant.Fence <= 0 && h.Join == "" {
-		reply = nil // a grant without a fence is no answer of our script
+	if reply.status() == statusHeld && grant.Fence <= 0 && h.Join == "" {
+		reply = nil // the script never grants without a token, so this is not its reply
 	}
-	return grant, reply.status(r)
+	return grant, reply.err(r)
 }
 
-// take asks for an exclusive hold in plain commands, which need no script. They are not atomic, and need not be: whoever has the key from
-// SET on still has it when MGET reads it, and earlier holders have saved their last fence by then.
+// acquireWithSetNX acquires an exclusive lock with plain commands, which cost the server less than a
+// script. They need not be atomic: a caller whose SET succeeded still holds the key when MGET reads
+// the counter, and earlier holders have saved their last token by then.
 func (s *Store) acquireWithSetNX(r *request, h driver.Hold) (grant driver.Grant, err error) {
-	if s.router.cluster != nil && s.router.master(r.keys) == nil {
-		return grant, errNeedsScript // TIME has to go where the rest does
-	}
 	r.action, r.batch = setNX{}, acquisitions
-	if !s.router.counterKnown.Load() { // some proxies let an MGET cross slots and no script: others may have learnt to use this counter
+	if !s.router.counterKnown.Load() {
+		// Some proxies let MGET cross slots, but not a script. Other processes may then be using the
+		// counter of this slot already.
 		r.args = []any{r.keys.counter(true)}
 	}
+
 	if err = s.router.send(r); err == nil {
-		grant, err = readSetNX(r, h.Key)
+		grant, err = s.readSetNX(r, h.Key)
 	}
-	switch {
-	case err == nil, err == errNeedsScript, errors.Is(err, driver.ErrNotAcquired):
+	if err == nil || err == errNeedsScript || errors.Is(err, driver.ErrNotAcquired) {
 		return grant, err
-	case s.router.mayHaveMoved(err):
+	}
+
+	r.batch = single
+	if s.router.reroute(r, err) {
 		return grant, errNeedsScript
 	}
 	return grant, s.router.classifyError(r, err)
 }
 
-// taking is the action that takes locks: a SET for each, one TIME, one MGET of them and the fence counter, and a PTTL for each.
+// setNX is the action of acquireWithSetNX. For n requests its commands are n SETs, TIME, one MGET
+// of the locks and the fence counters, and n PTTLs.
 type setNX struct{}
 
-func (setNX) add(pipeline []redis.Cmder, requests []*request) []redis.Cmder {
-	first := requests[0]
-	mget, ttl := append(make([]any, 0, len(requests)+2), "MGET"), any(first.ttl)
-	for _, r := range requests {
+func (setNX) appendCommands(commands []redis.Cmder, batch []*request) []redis.Cmder {
+	first, ttl := batch[0], any(batch[0].ttl)
+	mget := append(make([]any, 0, len(batch)+2), "MGET")
+	for _, r := range batch {
 		lock := any(r.keys.lock)
-		pipeline, mget = append(pipeline, redis.NewStatusCmd(r.ctx, "SET", lock, r.value, "NX", "PX", ttl)), append(mget, lock)
+		commands = append(commands, redis.NewStatusCmd(r.ctx, "SET", lock, r.sent, "NX", "PX", ttl))
+		mget = append(mget, lock)
 	}
 	mget = append(mget, first.counter)
-	for _, r := range requests {
+	for _, r := range batch {
 		mget = append(mget, r.args...)
 	}
-	pipeline = append(pipeline, redis.NewTimeCmd(first.ctx, "TIME"), redis.NewStringSliceCmd(first.ctx, mget...))
-	for _, lock := range mget[1 : 1+len(requests)] {
-		pipeline = append(pipeline, redis.NewIntCmd(first.ctx, "PTTL", lock))
+
+	commands = append(commands, redis.NewTimeCmd(first.ctx, "TIME"), redis.NewStringSliceCmd(first.ctx, mget...))
+	for _, lock := range mget[1 : 1+len(batch)] {
+		commands = append(commands, redis.NewIntCmd(first.ctx, "PTTL", lock))
 	}
-	return pipeline
+	return commands
 }
 
-// taken returns what the replies to taking mean for r.
-func readSetNX(r *request, key driver.Key) (grant driver.Grant, err error) {
+// readSetNX returns what the replies to [setNX] mean for r.
+func (s *Store) readSetNX(r *request, key driver.Key) (grant driver.Grant, err error) {
 	n := r.batchSize
-	set, left := r.commands[r.index].Err(), r.commands[n+2+r.index].(*redis.IntCmd)
-	clock, found := r.commands[n].(*redis.TimeCmd), r.commands[n+1].(*redis.StringSliceCmd)
-	r.keySet = set == nil
-	err = cmp.Or(clock.Err(), left.Err())
-	if err == nil && set != redis.Nil && left.Val() <= 0 { // else somebody has the key, which a full server tells all the same
-		err = set
+	setErr := r.commands[r.index].Err()
+	clock := r.commands[n].(*redis.TimeCmd)
+	mget := r.commands[n+1].(*redis.StringSliceCmd)
+	pttl := r.commands[n+2+r.index].(*redis.IntCmd)
+	r.keySet = setErr == nil
+
+	// A full server refuses SET, but still shows who holds the key or that its work is completed.
+	setFailed := setErr != nil && setErr != redis.Nil
+	if setFailed && (pttl.Val() <= 0 || isRedirect(setErr)) {
+		return grant, setErr
 	}
-	if err == nil && n == 1 && !isCrossSlot(found.Err()) {
-		err = found.Err()
+	if hasErrorPrefix(clock.Err(), replyNoPerm, replyUnknownCommand) {
+		s.timeRefused.Store(true)
+		return grant, errNeedsScript
 	}
-	if err != nil || found.Err() != nil || len(found.Val()) <= n {
-		return grant, cmp.Or(err, errNeedsScript)
+	if err = cmp.Or(clock.Err(), pttl.Err()); err != nil {
+		return grant, err
 	}
-	now, value := clock.Val().UnixMicro(), found.Val()[r.index]
-	ahead := slices.ContainsFunc(found.Val()[n:], func(counter string) bool {
+	if err = mget.Err(); err != nil && n == 1 && !isCrossSlot(err) {
+		return grant, err
+	}
+	if err != nil || len(mget.Val()) <= n { // perhaps because of another key of the batch
+		return grant, errNeedsScript
+	}
+
+	now, value := clock.Val().UnixMicro(), mget.Val()[r.index]
+	counterIsAhead := slices.ContainsFunc(mget.Val()[n:], func(counter string) bool {
 		last, err := strconv.ParseInt(cmp.Or(counter, "0"), 10, 64)
 		return err != nil || last >= now
 	})
+	isOwn := value == string(r.value)
 	switch {
-	case value == r.value && r.keySet && !ahead:
+	case isOwn && r.keySet && !counterIsAhead:
 		return driver.Grant{Fence: now}, nil
-	case value != "" && value != r.value && left.Val() > 0:
-		return grant, notAcquired(key, value, left.Val())
+	case !isOwn && value != "" && pttl.Val() > 0:
+		return grant, notAcquired(key, value, pttl.Val())
 	}
 	return grant, errNeedsScript
-}
-
-// errUnclear: plain commands do not tell, so the script has to look. The key has just become free, or is held by several, or by an
-// earlier try; or the fence counter is ahead of the clock, and must be saved before the next fence is handed out; or MGET was refused,
-// perhaps because of another's key.
-var errNeedsScript = errors.New("unclear")
-
-// replicate is acquire for a hold that counts only when replicas have it too. The server is asked to wait for them on the same
-// connection, since WAIT is about what was written there. When too few have it in time, the hold is left to the engine's undo.
-func (s *Store) acquireReplicated(r *request, h driver.Hold) (driver.Grant, error) {
-	if s.router.cluster != nil { // the client as a whole would send WAIT anywhere, so the master has to be known
-		_ = s.router.do(r, redis.NewIntCmd(r.ctx, "EXISTS", r.keys.lock))
-		r.redirected = false
-	}
-	r.wait = h.ReplicaTimeout
-	have := redis.NewIntCmd(r.ctx, "WAIT", h.Replicas, millis(h.ReplicaTimeout))
-	r.check = func() []redis.Cmder { return []redis.Cmder{have} }
-	grant, err := s.acquire(r, h)
-	r.keySet = true
-	if err != nil {
-		return grant, err
-	}
-	if err = have.Err(); err == nil && have.Val() < int64(h.Replicas) {
-		err = fmt.Errorf("%d of %d replicas have the lock after %v", have.Val(), h.Replicas, h.ReplicaTimeout.Round(time.Millisecond))
-	}
-	if err != nil {
-		return driver.Grant{}, s.router.classifyError(r, err)
-	}
-	return grant, nil
 }

@@ -2,8 +2,10 @@ package redisstore_test
 
 import (
 	"context"
+	"encoding"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -33,14 +35,13 @@ func inOneTrip(t *testing.T, rdb *redis.Client, calls ...call) {
 			hook.done <- true
 		}
 	}()
-	front := redis.NewClient(&redis.Options{ContextTimeoutEnabled: true, MaxRetries: -1})
-	defer front.Close()
+	front := offlineClient(t, 4) // room for one pipeline
 	front.AddHook(hook)
 	synctest.Test(t, func(t *testing.T) {
 		hook.gate = make(chan bool)
 		store := redisstore.New(front)
 		var all sync.WaitGroup
-		all.Go(func() { store.Do(t.Context(), redis.NewCmd(t.Context(), "PING")) })
+		all.Go(func() { store.Extend(t.Context(), hold(blockerKey)) })
 		for _, call := range calls {
 			synctest.Wait()
 			all.Go(func() { call(t, store) })
@@ -50,6 +51,9 @@ func inOneTrip(t *testing.T, rdb *redis.Client, calls ...call) {
 		all.Wait()
 	})
 }
+
+// blockerKey is the key of the pipeline that is held up. It never reaches the server.
+const blockerKey = "blocker"
 
 // outside is a hook that has another client carry out all commands once the gate is open, outside of the test's own time.
 type outside struct {
@@ -67,7 +71,13 @@ func (o *outside) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPi
 }
 
 func (o *outside) process(_ context.Context, cmds []redis.Cmder) (err error) {
+	if isDryRun(cmds) {
+		return nil
+	}
 	<-o.gate
+	if slices.Contains(cmds[0].Args(), any(blockerKey)) {
+		return nil
+	}
 	o.work <- func() {
 		pipe := o.rdb.Pipeline()
 		pipe.BatchProcess(context.Background(), cmds...)
@@ -335,8 +345,7 @@ func (s *splitting) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 
 // Who has used up nearly all of his time does not cut short the trip of another: a release without its reply could not tell of a loss.
 func TestALateCallerAmongOthers(t *testing.T) {
-	rdb := redis.NewClient(&redis.Options{ContextTimeoutEnabled: true, MaxRetries: -1})
-	defer rdb.Close()
+	rdb := offlineClient(t, 4)
 	synctest.Test(t, func(t *testing.T) {
 		back := time.Now().Add(driver.TripLimit - 50*time.Millisecond)
 		rdb.AddHook(sluggish{back})
@@ -364,6 +373,15 @@ func (s sluggish) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPi
 }
 
 func (s sluggish) process(ctx context.Context, cmds []redis.Cmder) (err error) {
+	if isDryRun(cmds) {
+		return nil
+	}
+	for _, arg := range cmds[0].Args() {
+		if value, ok := arg.(encoding.BinaryMarshaler); ok {
+			value.MarshalBinary() // as go-redis does when it writes the command
+		}
+	}
+
 	takes := 100 * time.Millisecond
 	if time.Until(s.back) > takes {
 		takes, err = time.Until(s.back), noScript{}
@@ -385,37 +403,80 @@ type noScript struct{}
 func (noScript) Error() string { return "NOSCRIPT" }
 func (noScript) RedisError()   {}
 
-// A burst takes few connections, and waits for none where the pool is small: each such wait would cost it a round trip.
-func TestABurstTakesFewConnections(t *testing.T) {
-	for pool, most := range map[int]int32{1: 1, 4: 1, 20: 4, 1000: 4} {
-		rdb := redis.NewClient(&redis.Options{ContextTimeoutEnabled: true, MaxRetries: -1, PoolSize: pool})
-		defer rdb.Close()
+// Callers do not wait for each other's round trip until a quarter of the pool is in use. The rest
+// share the next pipeline.
+func TestPipeline_SentAtOnceWhileThereIsRoom(t *testing.T) {
+	const roundTrip = 100 * time.Millisecond // of a slowServer
+
+	for pool, room := range map[int]int{1: 1, 4: 1, 20: 5, 100: 25} {
+		rdb := offlineClient(t, pool)
 		synctest.Test(t, func(t *testing.T) {
-			server := &counting{sluggish: sluggish{time.Now()}}
+			server := &countingServer{sluggish: sluggish{time.Now()}}
 			rdb.AddHook(server)
 			store := redisstore.New(rdb)
+
+			store.Extend(t.Context(), hold("warm-up")) // shows how long a reply usually takes
+			server.pipelines.Store(0)
+
 			var all sync.WaitGroup
-			for i := range 399 {
-				all.Go(func() { store.Extend(t.Context(), hold(fmt.Sprint(i))) })
-			}
-			synctest.Wait()
-			if trips := server.trips.Load(); trips > most {
-				t.Errorf("a pool of %d: %d trips at once, want %d at most", pool, trips, most)
+			for i := range room + 50 {
+				limit := roundTrip
+				if i >= room {
+					limit = 2 * roundTrip
+				}
+				all.Go(func() { within(t, limit, func() { store.Extend(t.Context(), hold(fmt.Sprint(i))) }) })
+				synctest.Wait()
 			}
 			all.Wait()
+
+			if n := int(server.pipelines.Load()); n != room+1 {
+				t.Errorf("pool of %d: %d pipelines, want %d", pool, n, room+1)
+			}
 		})
 	}
 }
 
-// counting is a sluggish server that counts trips of one command.
-type counting struct {
-	sluggish
-	trips atomic.Int32
+// A pipeline that has been silent for four round trips stops counting against the limit.
+func TestPipeline_SilentOneGivesUpItsPlace(t *testing.T) {
+	rdb := offlineClient(t, 4)
+	synctest.Test(t, func(t *testing.T) {
+		rdb.AddHook(&stallingServer{sluggish: sluggish{time.Now()}})
+		store := redisstore.New(rdb)
+
+		store.Extend(t.Context(), hold("warm-up"))
+
+		var stalled sync.WaitGroup
+		stalled.Go(func() { store.Extend(t.Context(), hold(blockerKey)) })
+		time.Sleep(200 * time.Millisecond)
+		within(t, 300*time.Millisecond, func() { want(t, release(store, hold("k")), driver.ErrTaken) })
+		stalled.Wait()
+	})
 }
 
-func (c *counting) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+// countingServer counts the pipelines of one command.
+type countingServer struct {
+	sluggish
+	pipelines atomic.Int32
+}
+
+func (c *countingServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		c.trips.Add(1)
+		if !isDryRun([]redis.Cmder{cmd}) {
+			c.pipelines.Add(1)
+		}
 		return c.sluggish.ProcessHook(next)(ctx, cmd)
+	}
+}
+
+// stallingServer never replies to commands on blockerKey.
+type stallingServer struct{ sluggish }
+
+func (s *stallingServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if slices.Contains(cmd.Args(), any(blockerKey)) {
+			<-ctx.Done()
+			return ctx.Err()
+		}
+		return s.sluggish.ProcessHook(next)(ctx, cmd)
 	}
 }

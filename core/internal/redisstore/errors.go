@@ -3,6 +3,7 @@ package redisstore
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 
@@ -11,91 +12,197 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// explain wraps what go-redis or a server said to r in what it means for a lock.
-func (rt *router) classifyError(r *request, err error) error {
-	if text, _, found := strings.Cut(err.Error(), ", with args beginning with"); found {
-		err = serverError(text) // without the arguments, the key and the owner, which nobody may read in a log
+// Prefixes of Redis error replies.
+const (
+	replyAsk            = "ASK"
+	replyClusterDown    = "CLUSTERDOWN"
+	replyCrossSlot      = "CROSSSLOT"
+	replyMaxClients     = "max number of clients"
+	replyMoved          = "MOVED"
+	replyNoPerm         = "NOPERM"
+	replyNoScript       = "NOSCRIPT"
+	replyProtocolError  = "Protocol error"
+	replyReadOnly       = "READONLY"
+	replyTryAgain       = "TRYAGAIN"
+	replyUnknownCommand = "unknown command"
+	replyWrongType      = "WRONGTYPE"
+)
+
+var (
+	// outageReplies come from a server that grants locks to nobody.
+	outageReplies = []string{"LOADING", "NOREPLICAS", "MISCONF", "OOM", "MASTERDOWN", "BUSY", replyClusterDown}
+	// refusalReplies mean that nothing was written. A script gets them at its first write or never.
+	refusalReplies = append([]string{replyReadOnly, replyTryAgain, replyMaxClients}, outageReplies...)
+	deniedReplies  = []string{
+		replyNoPerm, "WRONGPASS", "NOAUTH", "unauthenticated", "ACL failure in script", "The user executing the script can't",
 	}
-	switch {
-	case rt.unusable != nil:
-		return rt.unusable
-	case errors.Is(err, redis.ErrClosed):
-		return fmt.Errorf("%w: the Redis client is closed: %w", driver.ErrClosed, err)
-	case hasErrorPrefix(err, "NOPERM", "WRONGPASS", "NOAUTH", "unauthenticated", "ACL failure in script", "The user executing the script can't"):
-		return fmt.Errorf("%w: %w", driver.ErrDenied, err)
-	case !rt.any.alone && hasErrorPrefix(err, "MOVED", "ASK"): // to a client of one server
-		return fmt.Errorf("%w: the server is one of a Cluster, which needs a client for it: %w", driver.ErrInvalidOption, err)
-	case hasErrorPrefix(err, "MOVED", "ASK"): // with which word a Cluster's client gives up depends on its MaxRedirects
-		return fmt.Errorf("%w: %w: %w", driver.ErrUnavailable, errSlotMigrating, err)
-	case hasErrorPrefix(err, "WRONGTYPE"):
-		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
-	case !r.replyLost && !r.keySet && (unsent(err) || hasErrorPrefix(err, refusals...)):
-		return fmt.Errorf("%w: %w", driver.ErrUnsent, err)
-	}
-	return fmt.Errorf("%w: %w", driver.ErrUnavailable, err)
-}
+)
 
-// moving tells whether the server is well, and the slot is on its way to another or has gone there.
-func isRedirect(err error) bool { return hasErrorPrefix(err, "TRYAGAIN", "ASK", "MOVED") }
+var (
+	errSlotMigrating = serverError(replyTryAgain + " the lock's slot is migrating to another node")
+	errFewReplicas   = errors.New("not replicated")
+	// errMasterFailed is returned if the Cluster itself reports the key's master as failed.
+	errMasterFailed = errors.New("the key's master has failed")
+)
 
-// errMoving says so with the one word by which a fallback tells it from an outage.
-const errSlotMigrating = serverError("TRYAGAIN the slot of the lock is on its way to another server")
-
-// rephrased is a reply of the server in other words.
+// serverError is an error reply that this package has reworded.
 type serverError string
 
 func (e serverError) Error() string { return string(e) }
 
-// RedisError implements redis.Error.
+// RedisError implements [redis.Error].
 func (serverError) RedisError() {}
 
-// refusals are what a server says that carries out nothing. To a script's first write it says so as well, and then to no later one.
-var refusals = []string{"LOADING", "READONLY", "NOREPLICAS", "MISCONF", "OOM", "MASTERDOWN", "BUSY", "CLUSTERDOWN", "TRYAGAIN",
-	"max number of clients"}
+// classifyError wraps the error with which r has failed in the error of package driver that says
+// what it means for the lock.
+func (rt *router) classifyError(r *request, err error) error {
+	if text, _, found := strings.Cut(err.Error(), ", with args beginning with"); found {
+		err = serverError(text) // the arguments contain the key and the owner token
+	}
 
-// says tells whether err is a reply of the server that begins with one of words, or tells that one of a script's commands was
-// answered so.
-func hasErrorPrefix(err error, words ...string) bool {
+	switch {
+	case errors.Is(err, driver.ErrInvalidOption):
+		return err
+	case errors.Is(err, redis.ErrClosed):
+		return fmt.Errorf("%w: the Redis client is closed: %w", driver.ErrClosed, err)
+	case hasErrorPrefix(err, deniedReplies...):
+		return fmt.Errorf("%w: %w", driver.ErrDenied, err)
+	case hasErrorPrefix(err, replyWrongType):
+		return fmt.Errorf("%w: %w", driver.ErrConflict, err)
+	case hasErrorPrefix(err, replyMoved, replyAsk) && rt.cluster == nil && rt.entry.pool != nil:
+		return unsafeClient("the server is part of a Cluster: use redis.NewClusterClient: %w", err)
+	case isCrossSlot(err) && rt.rewritesKeys():
+		return unsafeClient("a hook of the Redis client moves the keys of a lock into different slots: "+
+			"use a client without that hook, and WithPrefix: %w", err)
+	case hasErrorPrefix(err, replyMoved, replyAsk):
+		err = fmt.Errorf("%w: %w", errSlotMigrating, err)
+	}
+
+	sentinel := driver.ErrUnavailable
+	hadNoEffect := r.unwritten || hasErrorPrefix(err, refusalReplies...)
+	if hadNoEffect && !r.replyLost && !r.keySet {
+		sentinel = driver.ErrUnsent
+	}
+
+	outage, hint := rt.diagnose(r, err)
+	if hint != "" {
+		err = fmt.Errorf("%w (%s)", err, hint)
+	}
+	if err = fmt.Errorf("%w: %w", sentinel, err); outage {
+		return err
+	}
+	return driver.Inconclusive(err)
+}
+
+// diagnose reports whether err is evidence that the key's server is down. The list of outages is
+// short on purpose: a fallback that engages beside a healthy server allows two holders.
+func (rt *router) diagnose(r *request, err error) (outage bool, hint string) {
+	switch {
+	case errors.Is(err, errMasterFailed):
+		return true, ""
+	case errors.Is(err, errFewReplicas):
+		return false, ""
+	case r.server == nil: // a hook hides which node of the Cluster has the key
+		return false, ""
+	case isReply(err):
+		return rt.diagnoseReply(err)
+	case r.server.health == nil: // a client of an unknown type, which cannot be probed
+		return isDialError(err), ""
+	}
+
+	result := r.server.health.diagnose(r.deadline.Add(-driver.TripLimit), r.deadline)
+	if result.state == stateUp && result.hint == "" {
+		result.hint = "the server is up: check the client's pool, credentials and network path"
+	}
+	return result.state == stateDown, result.hint
+}
+
+func (rt *router) diagnoseReply(err error) (outage bool, hint string) {
+	switch {
+	case hasErrorPrefix(err, replyReadOnly):
+		// With Sentinel or a Cluster there is a master elsewhere. A server that never took a write may
+		// have been a replica all along.
+		isOnlyServer := rt.cluster == nil && (rt.entry.health == nil || rt.entry.health.master == nil)
+		if isOnlyServer && rt.hasWritten.Load() {
+			return true, ""
+		}
+		return false, "the client is connected to a replica: check its address, and do not set ReadOnly or ReplicaOnly with Sentinel"
+	case hasErrorPrefix(err, replyUnknownCommand):
+		return false, "check that the address is not that of a sentinel, and that the command is not renamed"
+	}
+	return hasErrorPrefix(err, outageReplies...), ""
+}
+
+// hasErrorPrefix reports whether err is an error reply that starts with one of prefixes, or the
+// error of a script in which a command got such a reply.
+func hasErrorPrefix(err error, prefixes ...string) bool {
+	if err == nil || err == redis.Nil {
+		return false // avoids the allocation of errors.As
+	}
 	var reply redis.Error
 	if !errors.As(err, &reply) {
 		return false
 	}
+
 	text := strings.TrimPrefix(reply.Error(), "ERR ")
-	for _, word := range words {
-		if strings.HasPrefix(text, word) || strings.Contains(text, ": "+word) || strings.Contains(text, ": -"+word) {
+	for _, prefix := range prefixes {
+		if strings.HasPrefix(text, prefix) || strings.Contains(text, ": "+prefix) || strings.Contains(text, ": -"+prefix) {
 			return true
 		}
 	}
 	return false
 }
 
-// crossesSlots tells whether the server wants all keys of a command in one slot. Redis says CROSSSLOT; proxies have words of their own.
-// NOPERM may repeat a key, whatever that reads like.
-func isCrossSlot(err error) bool {
-	return hasErrorPrefix(err, "CROSSSLOT") || err != nil && !hasErrorPrefix(err, "NOPERM") && strings.Contains(err.Error(), "same slot")
-}
-
-// unsent tells whether go-redis had no connection to send the command on.
-func unsent(err error) bool {
-	var op *net.OpError
-	return errors.As(err, &op) && op.Op == "dial" || errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted)
-}
-
-// lost tells whether a reply was: the server may have carried out the command.
-func isReplyLost(err error) bool {
-	return !isReply(err) && !unsent(err) && !errors.Is(err, redis.ErrClosed)
-}
-
-// isReply tells whether the server has answered, if only with an error.
+// isReply reports whether the server has replied, even if with an error.
 func isReply(err error) bool {
 	if err == nil || err == redis.Nil {
-		return true // without the memory that errors.As takes
+		return true // avoids the allocation of errors.As
 	}
 	var reply redis.Error
 	return errors.As(err, &reply)
 }
 
+// isRedirect reports whether the key's slot is migrating or has moved to another node.
+func isRedirect(err error) bool { return hasErrorPrefix(err, replyTryAgain, replyAsk, replyMoved) }
+
+// isCrossSlot reports whether the server requires all keys of a command to be in one slot. Proxies
+// have their own wording for that. NOPERM is excluded because it may quote a key.
+func isCrossSlot(err error) bool {
+	if err == nil || hasErrorPrefix(err, replyNoPerm) {
+		return false
+	}
+	return hasErrorPrefix(err, replyCrossSlot) || strings.Contains(err.Error(), "same slot")
+}
+
+// isNonLocalKey reports whether a script failed halfway, because it touched a key that does not
+// exist while the slot is migrating.
+func isNonLocalKey(err error) bool {
+	return err != nil && strings.Contains(err.Error(), "to access a non local key")
+}
+
+// gotNoConnection reports whether go-redis failed before it had a connection.
+func gotNoConnection(err error) bool {
+	poolIsBusy := errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted)
+	return poolIsBusy || isDialError(err) || errors.Is(err, redis.ErrClosed)
+}
+
+func isDialError(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial"
+}
+
 func isTimeout(err error) bool {
 	var netErr net.Error
 	return errors.As(err, &netErr) && netErr.Timeout()
+}
+
+// isBrokenConn reports whether an open connection was closed or reset.
+func isBrokenConn(err error) bool {
+	for _, closed := range []error{io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed} {
+		if errors.Is(err, closed) {
+			return true
+		}
+	}
+	var op *net.OpError
+	return errors.As(err, &op) && (op.Op == "read" || op.Op == "write") && !op.Timeout()
 }

@@ -5,6 +5,9 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
+	"fmt"
+	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -90,4 +93,20 @@ func as(t *testing.T, s *redistest.Server, name string, rules ...string) *redis.
 	t.Helper()
 	s.SetUser(name, append([]string{"reset", "resetchannels", "on", ">pass"}, rules...)...)
 	return s.NewClient(func(o *redis.Options) { o.Username, o.Password = name, "pass" })
+}
+
+// offlineClient returns a client that cannot connect, for tests in which a hook plays the server.
+// Its settings make the store use it unchanged, so that the hook applies.
+func offlineClient(t *testing.T, poolSize int) *redis.Client {
+	rdb := redis.NewClient(&redis.Options{
+		ContextTimeoutEnabled: true, MaxRetries: -1, PoolSize: poolSize,
+		Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("offline") },
+	})
+	t.Cleanup(func() { rdb.Close() })
+	return rdb
+}
+
+// isDryRun reports whether cmds are those with which the store examines the client's hooks.
+func isDryRun(cmds []redis.Cmder) bool {
+	return strings.Contains(fmt.Sprint(cmds[0].Args()), "latchkit~none")
 }

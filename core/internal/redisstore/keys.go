@@ -23,7 +23,7 @@ import (
 //
 // The hash tag selects the slot. It is the same whether or not the server is part of a Cluster.
 const (
-	reservedMarker = "latchkit~"
+	reservedMarker = driver.ReservedPrefix
 	maxKeyLength   = 512
 	slotCount      = 16384
 )
@@ -34,12 +34,14 @@ type companion string
 const (
 	waitQueue   companion = "line"
 	ownerRecord companion = "stamp"
+	neverStored companion = "none" // for commands that must have no effect
 )
 
 // lockKeys derives the Redis keys that belong to one lock.
 type lockKeys struct {
 	prefix, lock string
 	slot         int
+	hookPrefix   string // what a hook of the Cluster client will put before each key
 }
 
 func keysOf(key driver.Key) lockKeys {
@@ -49,6 +51,13 @@ func keysOf(key driver.Key) lockKeys {
 		lock = key.Prefix + reservedMarker + "key:" + hex.EncodeToString(sum[:])
 	}
 	return lockKeys{prefix: key.Prefix, lock: lock, slot: slotOf(lock)}
+}
+
+// behind returns the keys for a Cluster client that puts hookPrefix before each of them, which
+// changes the lock's slot.
+func (k lockKeys) behind(hookPrefix string) lockKeys {
+	k.hookPrefix, k.slot = hookPrefix, slotOf(hookPrefix+k.lock)
+	return k
 }
 
 // companion returns the key of the given kind.
@@ -62,7 +71,7 @@ func (k lockKeys) counter(perSlot bool) string {
 
 	// A counter that is already in the lock's slot gets no tag. A client that is unaware of the
 	// Cluster would never see CROSSSLOT for it, and so would never switch to the tagged one.
-	if perSlot && slotOf(name) != k.slot {
+	if perSlot && slotOf(k.hookPrefix+name) != k.slot {
 		return name + ":{" + slotTag(k.slot) + "}"
 	}
 	return name

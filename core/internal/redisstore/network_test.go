@@ -396,7 +396,6 @@ func TestATooLargeAnswerHarmsNobodyElse(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t, redistest.WithArgs("--proto-max-bulk-len", "1mb"))
 	store := open(t, s.Client())
-	large := acquire(t, store, hold("large"))
 	var others sync.WaitGroup
 	ctx, done := context.WithCancel(t.Context())
 	for i := range 16 {
@@ -411,9 +410,15 @@ func TestATooLargeAnswerHarmsNobodyElse(t *testing.T) {
 			}
 		})
 	}
-	for range 3 {
+	for i := range 3 {
+		large := acquire(t, store, hold(fmt.Sprint("large", i)))
 		_, err := store.Release(t.Context(), large, driver.After{Keep: time.Minute, Result: make([]byte, 2<<20)})
-		want(t, err, driver.ErrUnavailable)
+		want(t, err, driver.ErrResultDropped)
+
+		_, err = store.Acquire(t.Context(), hold(large.Key.Name))
+		if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || !busy.Completed || busy.Result != nil {
+			t.Errorf("got %v, want completed without a result", err)
+		}
 	}
 	done()
 	others.Wait()

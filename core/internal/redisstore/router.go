@@ -3,202 +3,365 @@ package redisstore
 import (
 	"context"
 	"errors"
-	"fmt"
-	"reflect"
-	"strings"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
-
-	"github.com/latchkit/latchkit/core/driver"
 )
-
-// request is what one method of the store asks, in one trip or more.
-type request struct {
-	ctx      context.Context // for its values: it does not end
-	deadline time.Time       // it has to be answered by then
-	action   action
-	keys     lockKeys
-	counter  string // the name of its fence counter
-	value    string // the value of the hold
-	fence    int64  // the last under it
-	ttl      int64  // in ms; for a release, of what is kept
-	args     []any  // what else its action is given
-
-	batch      batch
-	redirected bool // a Cluster's client is to find the server
-	last       bool // it is not sent again, and has all the time that is left: far away a new connection takes longer than sendLimit
-	replyLost  bool // a reply was: what it would have answered may have been carried out, or may be yet
-	keySet     bool // it has taken the key, though it may fail yet
-	large      bool // it travels alone: others would be late with it, and lost if the server breaks off at its size
-
-	wait  time.Duration        // for replicas; such a request travels alone as well
-	check func() []redis.Cmder // makes what is to be carried out at the end of the trip, once for all who ask for it; mostly nil
-
-	commands, checks []redis.Cmder // of its latest trip, with their replies
-	index, batchSize int           // where it stands among how many who share these commands
-}
-
-func newRequest(ctx context.Context, key driver.Key) *request {
-	return &request{ctx: ctx, deadline: time.Now().Add(driver.TripLimit - 10*time.Millisecond), keys: keysOf(key)}
-}
-
-// action adds the commands for a batch of requests to a pipeline.
-type action interface {
-	add(pipeline []redis.Cmder, requests []*request) []redis.Cmder
-}
-
-// batch says with whom of its trip a request shares its commands, which halves the server's work for 128 callers. They are sent in this
-// order, so that what the batch of releases frees can be taken in the same trip.
-type batch int8
 
 const (
-	releases batch = iota - 2
-	renewals
-	single // with nobody: the zero value
-	acquisitions
+	// maxRetries is how often a request is sent again after a failure, not counting stale
+	// connections. It is the default of go-redis.
+	maxRetries = 3
+	// redirectBackoff is the pause before a request returns to a slot that is migrating.
+	redirectBackoff = 20 * time.Millisecond
 )
 
-// route finds the server of a key. On a Cluster that is the master that the client names, as long as it serves the key; else the
-// client as a whole finds the way, slower.
+// router finds the server of a request, sends it there, and retries where that can help.
 type router struct {
-	unusable       error // why the client cannot be used
-	any            *node
-	cluster        clusterClient // nil on one server
-	loaded         atomic.Bool   // the client knows the slots, so that it names masters at once
-	reloads        atomic.Bool   // it is learning them anew, or has just done so
-	counterPerSlot atomic.Bool   // each slot has a fence counter of its own, and no command has keys of two
-	counterKnown   atomic.Bool   // a script has shown whether that has to be
-	masters        sync.Map      // the *node of each *redis.Client that it has named: those of servers long gone take some KB each
+	unusable error // why the client cannot be used; the other fields are unset then
+
+	// entry is the only server, or the Cluster as long as the key's master is not known.
+	entry *node
+	// viaClient sends through the user's client unchanged. It is used for hooks that rewrite keys,
+	// and to follow the redirections of a Cluster.
+	viaClient *node
+	cluster   *cluster // nil for one server
+
+	// hooks may be read once hooksKnown is set.
+	hooks       hookEffect
+	hooksKnown  atomic.Bool
+	detectHooks func(ctx context.Context, key string) hookEffect
+	detectOnce  sync.Once
+	detected    chan struct{}
+
+	counterPerSlot atomic.Bool // each slot has its own fence counter, and no command crosses slots
+	counterKnown   atomic.Bool // a script has shown whether counterPerSlot is needed
+	hasWritten     atomic.Bool // the server has accepted a write
 }
 
-// clusterClient is a *redis.ClusterClient, or what embeds one.
-type clusterClient interface {
-	MasterForKey(ctx context.Context, key string) (*redis.Client, error)
-	ForEachMaster(ctx context.Context, fn func(context.Context, *redis.Client) error) error
+// init prepares the router for rdb.
+func (rt *router) init(rdb redis.UniversalClient) {
+	inner := unwrapClient(rdb)
+	if rt.unusable = checkClient(inner); rt.unusable != nil {
+		return
+	}
+
+	switch inner := inner.(type) {
+	case *redis.Client:
+		rt.entry = newNode(rdb, inner)
+		rt.viaClient = rt.entry.through(rdb)
+		rt.detectHooks = func(ctx context.Context, key string) hookEffect { return clientHookEffect(ctx, inner, key) }
+	case *redis.ClusterClient:
+		rt.cluster = newCluster(inner)
+		rt.entry = &node{health: newSeedHealth(inner.Options())}
+		rt.viaClient = newNode(rdb, nil)
+		rt.detectHooks = func(ctx context.Context, key string) hookEffect { return clusterHookEffect(ctx, rdb, key) }
+		rt.counterPerSlot.Store(true)
+	default:
+		// Nothing is known about this client, so assume the worst: that it rewrites keys.
+		rt.entry = newNode(rdb, nil)
+		rt.viaClient = rt.entry
+		rt.hooks.rewritesKeys = true
+		rt.hooksKnown.Store(true)
+	}
 }
 
-// to says which client it is, or returns why that one will not do.
-func (rt *router) to(rdb redis.UniversalClient) error {
-	if v := reflect.ValueOf(rdb); rdb == nil || v.Kind() == reflect.Pointer && v.IsNil() {
-		return fmt.Errorf("%w: no Redis client was given, but nil", driver.ErrInvalidOption)
+// prepare learns what must be known about the client before r can be built, and checks that r is
+// safe with it. Only the first requests have to wait for anything.
+func (rt *router) prepare(r *request) error {
+	if rt.unusable != nil {
+		return rt.unusable
 	}
-	if _, ring := rdb.(interface{ GetShardClients() []*redis.Client }); ring {
-		return fmt.Errorf("%w: %T moves keys from a server that is away for a moment, so two could hold one; allowed is a client of "+
-			"one server, a Sentinel set or a Cluster", driver.ErrInvalidOption, rdb)
+	r.server, r.unwritten = rt.entry, true
+
+	if rt.cluster != nil {
+		if err := rt.cluster.load(r.deadline, rt.entry.health); err != nil {
+			return rt.classifyError(r, err)
+		}
 	}
-	rt.any = newNode(rdb)
-	rt.cluster, _ = rdb.(clusterClient)
-	rt.counterPerSlot.Store(rt.cluster != nil)
+	if !rt.hooksKnown.Load() && !rt.awaitHooks(r) {
+		r.server = nil
+		return rt.classifyError(r, errAbandoned)
+	}
+
+	if rt.cluster != nil && rt.hooks.prefix != "" {
+		r.keys = r.keys.behind(rt.hooks.prefix)
+	}
+	return rt.checkHooks(r)
+}
+
+// awaitHooks reports whether the effect of the client's hooks became known before r's deadline.
+func (rt *router) awaitHooks(r *request) bool {
+	rt.detectOnce.Do(func() {
+		rt.detected = make(chan struct{})
+		ctx, key := context.WithoutCancel(r.ctx), r.keys.companion(neverStored)
+		go func() {
+			defer close(rt.detected)
+			rt.hooks = recoverHookPanic(func() hookEffect { return rt.detectHooks(ctx, key) })
+			rt.hooksKnown.Store(true)
+		}()
+	})
+
+	timer := time.NewTimer(time.Until(r.deadline))
+	defer timer.Stop()
+	select {
+	case <-rt.detected:
+		return true
+	case <-timer.C:
+		return false
+	}
+}
+
+// recoverHookPanic calls detect. If a hook panics, it is assumed to rewrite keys.
+func recoverHookPanic(detect func() hookEffect) (effect hookEffect) {
+	defer func() {
+		if recover() != nil {
+			effect = hookEffect{rewritesKeys: true}
+		}
+	}()
+	return detect()
+}
+
+// rewritesKeys reports whether the client is known to rewrite keys.
+func (rt *router) rewritesKeys() bool { return rt.hooksKnown.Load() && rt.hooks.rewritesKeys }
+
+// checkHooks returns an error if r cannot be made safe with the client's hooks.
+func (rt *router) checkHooks(r *request) error {
+	const advice = "use a client without that hook, and WithPrefix"
+
+	switch {
+	case rt.hooks.err != nil || !rt.hooks.rewritesKeys:
+		return rt.hooks.err
+	case r.followUp != nil && rt.hooks.pipelinesDiffer:
+		return unsafeClient("a hook of the Redis client rewrites keys differently in pipelines, which WithReplicas and RedLock need: %s", advice)
+	case rt.cluster != nil && rt.cluster.readsFromReplicas:
+		return unsafeClient("the Cluster client has both ReadOnly and a hook that rewrites keys: %s", advice)
+	case r.replicaWait > 0 && rt.cluster != nil:
+		return unsafeClient("WithReplicas cannot send WAIT to the key's master through a hook that rewrites keys: %s", advice)
+	case r.replicaWait > 0 && rt.entry.pool == nil:
+		return unsafeClient("WithReplicas cannot send WAIT to the key's master through %T: embed the go-redis client in that type", rt.entry.client)
+	}
 	return nil
 }
 
-// mostSends is how often the same is sent at most while no reply comes.
-const maxSends = 4
-
-// slotPause is for a slot to move on, or for the client to learn where it is: it does so in the background, and does not say when.
-const redirectBackoff = 20 * time.Millisecond
-
-// send has r's server carry it out: its commands have their replies then. It is sent again when none come. That does no harm: an
-// owner who has the key already is granted it again.
-func (rt *router) send(r *request) error {
-	if rt.unusable != nil { // nobody has asked Check
-		return rt.unusable
-	}
-	if rt.cluster != nil && !rt.loaded.Load() {
-		if err := rt.load(r); err != nil {
-			return err
-		}
-	}
-	for sends := 1; ; sends++ {
-		r.last = sends == maxSends || time.Until(r.deadline) < 2*(replyTimeout+sendSlack)
-		r.counter = r.keys.counter(rt.counterPerSlot.Load())
-		err := rt.node(r).send(r)
-		if err != nil && rt.cluster != nil {
-			rt.reload()
-			if unsent(err) { // else a master that is long dead is dialed up to four times more, for 400 ms each
-				time.Sleep(min(redirectBackoff, time.Until(r.deadline)))
-			}
-		}
-		if !isReplyLost(err) || r.last || time.Until(r.deadline) < sendSlack {
-			return err
-		}
-	}
-}
-
-// one is send for an action of one command, whose error it returns. Where another server of a Cluster may have the key, it is asked.
+// execute sends r, whose action is one command, until it has a final reply or no time left. It
+// returns the error of that command.
 func (rt *router) execute(r *request) error {
-	err := rt.send(r)
-	if err == nil {
-		err = r.commands[0].Err()
-	}
-	if err != nil && strings.Contains(err.Error(), "to access a non local key") { // a script, in its midst
-		r.replyLost, err = true, errSlotMigrating
-	}
-	switch {
-	case err == nil, hasErrorPrefix(err, "NOSCRIPT"):
-	case isCrossSlot(err) && r.counter != r.keys.counter(true): // a Cluster, which its client does not know
-		rt.counterPerSlot.Store(true)
-		return rt.execute(r)
-	case isReply(err) && r.batchSize > 1 && !hasErrorPrefix(err, refusals...): // perhaps because of another's key; a script has freed nothing then
-		r.batch = single
-		return rt.execute(r)
-	case rt.mayHaveMoved(err) && !r.redirected && r.wait == 0, r.redirected && isRedirect(err) && time.Now().Before(r.deadline):
-		if r.redirected {
-			time.Sleep(redirectBackoff)
+	for {
+		err := rt.send(r)
+		if err == nil {
+			err = r.replyError()
 		}
-		r.redirected = true
-		again := rt.execute(r)
-		if isRedirect(err) && !isReply(again) { // the client has followed the slot in vain, which says nothing of the server that has answered
-			return serverError(err.Error() + ", then: " + again.Error())
+		if isNonLocalKey(err) {
+			r.replyLost, err = true, errSlotMigrating // the script may have written before it failed
 		}
-		return again
-	case rt.mayHaveMoved(err):
-		rt.reload() // for whoever asks next
+
+		if err == nil || hasErrorPrefix(err, replyNoScript) {
+			return err
+		}
+		if !rt.useCounterPerSlot(r, err) && !splitFromBatch(r, err) && !rt.reroute(r, err) {
+			return err
+		}
 	}
-	return err
 }
 
-// do is one for a command as it is.
-func (rt *router) do(r *request, command redis.Cmder) error {
-	r.action = verbatim{command}
+// executeCommand is like execute for a given command.
+func (rt *router) executeCommand(r *request, command redis.Cmder) error {
+	// It must not be sent again while an abandoned call still uses it, so it gets all the time.
+	r.action, r.solo = &rawCommand{command, slices.Clone(command.Args())}, true
 	return rt.execute(r)
 }
 
-type verbatim struct{ command redis.Cmder }
-
-func (v verbatim) add(pipeline []redis.Cmder, _ []*request) []redis.Cmder {
-	return append(pipeline, v.command)
+// noteWrite records that the server has accepted a write.
+func (rt *router) noteWrite() {
+	if !rt.hasWritten.Load() {
+		rt.hasWritten.Store(true)
+	}
 }
 
-// strayed tells whether a server has failed with err such that another one of its Cluster may have the key now.
-func (rt *router) mayHaveMoved(err error) bool {
-	return rt.cluster != nil && (isRedirect(err) || hasErrorPrefix(err, "CLUSTERDOWN", "READONLY") || unsent(err) || errors.Is(err, redis.ErrClosed))
+// useCounterPerSlot handles a Cluster node or proxy behind a client that is unaware of slots. It
+// reports whether r should be sent again.
+func (rt *router) useCounterPerSlot(r *request, err error) bool {
+	if !isCrossSlot(err) || r.counter == r.keys.counter(true) {
+		return false
+	}
+	rt.counterPerSlot.Store(true)
+	return true
 }
 
-// node returns the server to ask.
-func (rt *router) node(r *request) *node {
-	master := rt.master(r.keys)
-	if master == nil || r.redirected {
-		return rt.any
+// splitFromBatch reports whether r should be sent again alone, because the error may have been
+// caused by another key of its batch. A script that fails has released nothing.
+func splitFromBatch(r *request, err error) bool {
+	if r.batchSize <= 1 || !isReply(err) || hasErrorPrefix(err, refusalReplies...) {
+		return false
 	}
-	n, known := rt.masters.Load(master)
-	if !known {
-		n, _ = rt.masters.LoadOrStore(master, newNode(master))
-	}
-	return n.(*node)
+	r.batch, r.batchSize = single, 1
+	return true
 }
 
-// master returns the client of the one server of a Cluster that has the key; nil when that is not known, or there is one server only.
-func (rt *router) master(keys lockKeys) *redis.Client {
-	if rt.cluster == nil || !rt.loaded.Load() {
-		return nil
+// reroute reports whether r should be sent again because its key may be on another node of the
+// Cluster.
+func (rt *router) reroute(r *request, err error) bool {
+	if rt.cluster == nil || time.Until(r.deadline) < 2*deadlineSlack {
+		return false
 	}
-	master, err := rt.cluster.MasterForKey(context.Background(), keys.lock)
+	if isRedirect(err) {
+		rt.followRedirect(r, err)
+		return true
+	}
+
+	mayBeReplaced := gotNoConnection(err) || errors.Is(err, errMasterFailed) || hasErrorPrefix(err, replyClusterDown, replyReadOnly)
+	if !mayBeReplaced || r.server == nil {
+		return false
+	}
+	r.redirected = false
+	rt.cluster.awaitReload(r.deadline)
+	master, err := rt.cluster.master(r.keys)
+	return err == nil && master != r.server
+}
+
+// followRedirect prepares r for another send after MOVED, ASK or TRYAGAIN.
+func (rt *router) followRedirect(r *request, err error) {
+	moved := hasErrorPrefix(err, replyMoved)
+	if !moved && r.keyScope == allKeysOrLock {
+		// During a migration neither node accepts a command on several keys if one is missing.
+		r.keyScope, r.batch, r.fence, r.redirected = lockInPlaceOfAll, single, 0, false
+		return
+	}
+
+	// The client would send WAIT to any node, and with ReadOnly it would accept a replica's reply.
+	clientCanFollow := r.followUp == nil && (!moved || !rt.cluster.readsFromReplicas)
+	namesNode := moved || hasErrorPrefix(err, replyAsk)
+	if clientCanFollow && namesNode && !r.redirected {
+		r.redirected = true
+		return
+	}
+
+	r.redirected = false
+	if moved {
+		rt.cluster.awaitReload(r.deadline)
+	}
+	time.Sleep(redirectBackoff)
+}
+
+// send sends r until it gets replies, or another attempt is pointless. Repeating a request is safe:
+// an owner that already holds the key is granted it again.
+func (rt *router) send(r *request) error {
+	retries, staleRetries := maxRetries, -1
+	for {
+		n, err := rt.route(r)
+		if err != nil {
+			return err
+		}
+		if err = n.send(r); !isReply(err) && rt.cluster != nil {
+			rt.cluster.reload()
+		}
+
+		switch {
+		case err == nil && r.masterCheck != nil && hasErrorPrefix(r.masterCheck.Err(), replyMoved, replyReadOnly):
+			// A replica has run the script on data that may be stale.
+			r.replyLost = r.replyLost || r.replyError() == nil
+			return r.masterCheck.Err()
+		case time.Until(r.deadline) < 2*deadlineSlack:
+			return err
+		case rt.isStaleConn(r, err):
+			// Each attempt uses up one idle connection, and all of them may be stale.
+			if staleRetries < 0 {
+				staleRetries = maxRetries + idleConnsOf(r.server)
+			}
+			if staleRetries == 0 {
+				return err
+			}
+			staleRetries--
+		case err != nil && isTransient(err) && retries > 0:
+			retries--
+		default:
+			return err
+		}
+	}
+}
+
+// isStaleConn reports whether a send may have failed only because its connection was old: the
+// server has closed it, or has become a replica while its name now points to the new master.
+func (rt *router) isStaleConn(r *request, err error) bool {
 	if err != nil {
+		return isBrokenConn(err) && !isDialError(err) && !r.oversized
+	}
+	return rt.cluster == nil && hasErrorPrefix(r.replyError(), replyReadOnly)
+}
+
+// isTransient reports whether a send that got no reply is worth repeating. go-redis has already
+// repeated a failed dial.
+func isTransient(err error) bool {
+	return errors.Is(err, redis.ErrPoolTimeout) || isTimeout(err) && !isDialError(err)
+}
+
+func idleConnsOf(n *node) int {
+	if n == nil || n.pool == nil {
+		return 0
+	}
+	return idleConns(n.pool)
+}
+
+// route sets the routing fields of r and returns the node through which to send it.
+func (rt *router) route(r *request) (*node, error) {
+	r.counter = r.keys.counter(rt.counterPerSlot.Load())
+	r.checkMaster = false
+
+	if rt.cluster != nil {
+		if err := rt.findMaster(r); err != nil {
+			return nil, err
+		}
+	}
+	if rt.hooks.rewritesKeys || r.redirected {
+		return rt.viaClient, nil
+	}
+
+	// With ReadOnly, go-redis lets a master that has become a replica run scripts until they write.
+	// Plain commands need no check, because they begin with a write.
+	r.checkMaster = rt.cluster != nil && rt.cluster.readsFromReplicas && r.batch != acquisitions
+	return r.server, nil
+}
+
+// findMaster sets r.server to the master of the key's slot.
+func (rt *router) findMaster(r *request) error {
+	r.server, r.unwritten = nil, true
+	if rt.hooks.rewritesKeys && !rt.hooks.keepsSuffix {
 		return nil
 	}
-	return master
+
+	master, err := rt.cluster.master(r.keys)
+	if err != nil {
+		r.server = rt.entry
+		return err
+	}
+	r.server = master
+
+	// Such a hook runs after the node was chosen, and again after each redirection.
+	if master.hookEffect().rewritesKeys {
+		return unsafeClient("a hook on the nodes of the Cluster client rewrites keys: add it to the Cluster client instead, or use WithPrefix")
+	}
+	return nil
+}
+
+// masterAddr returns the address of the key's master in a Cluster, or "" if that is not known.
+func (rt *router) masterAddr(keys lockKeys) string {
+	if rt.cluster == nil || !rt.cluster.loaded.Load() {
+		return ""
+	}
+	if rt.rewritesKeys() {
+		if !rt.hooks.keepsSuffix {
+			return ""
+		}
+		keys = keys.behind(rt.hooks.prefix)
+	}
+
+	master, err := rt.cluster.master(keys)
+	if err != nil {
+		return ""
+	}
+	return master.pool.Options().Addr
 }

@@ -10,102 +10,131 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// script is the action of a Lua script. The server knows it by its hash once it has been sent there as a whole.
+// script is the action that runs a Lua script.
 //
-// Its KEYS are the locks, their companions, and the fence counter; its ARGV the value of each hold, the greatest fence, the TTL, and
-// what else a single request brings.
+// Its KEYS are the locks, their companions and the fence counter. Its ARGV are the value of each
+// hold, the highest fencing token, the TTL, and the further arguments of a single request.
 type script struct {
-	how, text any       // EVALSHA and the hash, or EVAL and the source
-	companion companion // of which key it knows beside each lock
-	whole     *script   // the same with EVAL
+	// command and body are EVALSHA and the hash, or EVAL and the source. They are boxed only once.
+	command, body any
+	companion     companion
+	withSource    *script // the same script as EVAL
 }
 
-// newScript reads a file of lua/, which says what it is given and what it answers. before is put in front of it.
-func newScript(file string, companion companion, before string) *script {
-	source := before + includes.ReplaceAllStringFunc(read(file), func(line string) string { return read(includes.FindStringSubmatch(line)[1]) })
-	return &script{"EVALSHA", redis.NewScript(source).Hash(), companion, &script{"EVAL", source, companion, nil}}
+// newScript loads a file of lua/, whose header describes its arguments and replies, and puts
+// prelude before it.
+func newScript(file string, companion companion, prelude string) *script {
+	source := prelude + includeLine.ReplaceAllStringFunc(readLua(file), func(line string) string {
+		return readLua(includeLine.FindStringSubmatch(line)[1])
+	})
+	return &script{
+		command: "EVALSHA", body: redis.NewScript(source).Hash(), companion: companion,
+		withSource: &script{command: "EVAL", body: source, companion: companion},
+	}
 }
 
 //go:embed lua
-var files embed.FS
+var luaFiles embed.FS
 
-var includes = regexp.MustCompile(`(?m)^-- include (\S+)$`)
+var includeLine = regexp.MustCompile(`(?m)^-- include (\S+)$`)
 
-func read(file string) string {
-	text, err := files.ReadFile("lua/" + file)
+func readLua(file string) string {
+	text, err := luaFiles.ReadFile("lua/" + file)
 	if err != nil {
-		panic(err) // one of ours is missing
+		panic(err)
 	}
 	return string(text)
 }
 
-// run has the server of r's key run the script. One that does not know it is sent the whole text.
+// run runs the script for r, which must be prepared, and returns the part of the reply that
+// concerns r.
 func (s *script) run(rt *router, r *request, args ...any) (reply, error) {
 	r.action, r.args = s, args
 	err := rt.execute(r)
-	if err != nil && hasErrorPrefix(err, "NOSCRIPT") {
-		r.action = s.whole
+	if hasErrorPrefix(err, replyNoScript) {
+		r.action = s.withSource
 		err = rt.execute(r)
 	}
 	if err != nil {
 		return nil, rt.classifyError(r, err)
 	}
+
+	// The script's success shows which counter to use, unless both have the same key.
 	if !rt.counterKnown.Load() && (rt.counterPerSlot.Load() || r.counter != r.keys.counter(true)) {
 		rt.counterKnown.Store(true)
 	}
-	answer := r.commands[0].(*redis.Cmd).Val()
-	array, _ := answer.([]any)
+
+	result := r.commands[0].(*redis.Cmd).Val()
+	array, _ := result.([]any)
 	switch {
-	case len(array) == 0: // one word for all
-		return reply{answer}, nil
-	case at[[]any](array, 0) != nil: // a reply for each
-		return at[[]any](array, r.index), nil
+	case len(array) == 0: // one status for the whole batch
+		return reply{result}, nil
+	case element[[]any](array, 0) != nil: // one reply for each request
+		return element[[]any](array, r.index), nil
 	}
 	return array, nil
 }
 
-func (s *script) add(pipeline []redis.Cmder, requests []*request) []redis.Cmder {
-	n, first, fence := len(requests), requests[0], int64(0)
+func (s *script) appendCommands(commands []redis.Cmder, batch []*request) []redis.Cmder {
+	n, first := len(batch), batch[0]
 	args := make([]any, 3*n+4, 3*n+6+len(first.args))
-	args[0], args[1], args[2] = s.how, s.text, 2*n+1
+	args[0], args[1], args[2] = s.command, s.body, 2*n+1
 	keys, values := args[3:], args[2*n+4:]
-	for i, r := range requests {
-		keys[i], keys[n+i], values[i] = r.keys.lock, r.keys.companion(s.companion), r.value
+
+	var fence int64
+	for i, r := range batch {
+		keys[i], keys[n+i], values[i] = r.keys.lock, r.keys.companion(s.companion), r.sent
 		fence = max(fence, r.fence)
 	}
 	keys[2*n] = first.counter
+	if first.keyScope == lockInPlaceOfAll {
+		keys[1], keys[2] = keys[0], keys[0]
+	}
+
 	args = append(append(args, fence, first.ttl), first.args...)
-	return append(pipeline, redis.NewCmd(first.ctx, args...))
+	return append(commands, redis.NewCmd(first.ctx, args...))
 }
 
-// reply is what scripts answer: a word, and what goes with it.
+// reply is the reply of a script: a status, followed by its details.
 type reply []any
 
-func (r reply) text(i int) string  { return at[string](r, i) }
-func (r reply) number(i int) int64 { return at[int64](r, i) }
+// The statuses with which a reply begins.
+const (
+	statusHeld       = "held"
+	statusRefused    = "refused"
+	statusGone       = "gone"
+	statusTaken      = "taken"
+	statusConflict   = "conflict"
+	statusBadCounter = "counter"
+	statusUnbatched  = "singly" // the request was left out of its batch and must be sent alone
+)
 
-// at returns the zero T where r has none.
-func at[T any](r reply, i int) (value T) {
+func (r reply) status() string     { return r.text(0) }
+func (r reply) text(i int) string  { return element[string](r, i) }
+func (r reply) number(i int) int64 { return element[int64](r, i) }
+
+// element returns r[i], or the zero value if that is missing or of another type.
+func element[T any](r reply, i int) (value T) {
 	if i < len(r) {
 		value, _ = r[i].(T)
 	}
 	return value
 }
 
-// verdict returns the error that the first word means.
-func (r reply) status(asked *request) error {
-	switch r.text(0) {
-	case "held":
+// err returns the error that the status means for the request.
+func (r reply) err(req *request) error {
+	switch r.status() {
+	case statusHeld:
 		return nil
-	case "gone":
+	case statusGone:
 		return driver.ErrGone
-	case "taken":
+	case statusTaken:
 		return driver.ErrTaken
-	case "conflict":
-		return fmt.Errorf("%w: %s", driver.ErrConflict, driver.Quote(asked.keys.lock))
-	case "counter":
-		return fmt.Errorf("%w: the fence counter %s is none, and has to be deleted", driver.ErrConflict, driver.Quote(asked.counter))
+	case statusConflict:
+		return fmt.Errorf("%w: %s", driver.ErrConflict, driver.Quote(req.keys.lock))
+	case statusBadCounter:
+		return fmt.Errorf("%w: the fence counter %s holds an invalid value and must be deleted", driver.ErrConflict, driver.Quote(req.counter))
 	default:
-		return fmt.Errorf("%w: the script's answer is not understood", driver.ErrUnavailable)
+		return fmt.Errorf("%w: unexpected reply from a script", driver.ErrInconclusive)
 	}
 }

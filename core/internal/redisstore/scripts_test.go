@@ -1,7 +1,6 @@
 package redisstore_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strconv"
@@ -131,17 +130,6 @@ func TestScripts_Format1Cooldown(t *testing.T) {
 	}
 }
 
-// alwaysScripted sends to the script what plain commands would take with TIME. An ACL cannot deny
-// TIME to scripts alone, as some managed services do.
-type alwaysScripted struct{ *redisstore.Store }
-
-func (s alwaysScripted) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	if h.Kind == driver.Exclusive && h.Turn == "" {
-		h.Fair = true
-	}
-	return s.Store.Acquire(ctx, h)
-}
-
 // Every lock mode works on a server without TIME.
 func TestScripts_WithoutTIME(t *testing.T) {
 	t.Parallel()
@@ -150,7 +138,7 @@ func TestScripts_WithoutTIME(t *testing.T) {
 		t.Skip("PEXPIRETIME needs Redis 7")
 	}
 	rdb := as(t, server, "locks", "~*", "&*", "+@all", "-time")
-	drivertest.Run(t, func(*testing.T) driver.Backend { return alwaysScripted{redisstore.New(rdb)} })
+	drivertest.Run(t, func(*testing.T) driver.Backend { return redisstore.New(rdb) })
 }
 
 // Without any clock the scripts that need none still work, and the others name the command.

@@ -1,6 +1,7 @@
 package redisstore
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 	"time"
@@ -11,6 +12,11 @@ import (
 const (
 	valuePrefix = "latchkit "
 	kindDone    = "done" // in place of the lock mode, once the work is completed
+
+	// legacyDonePrefix starts a cooldown of storage format 1:
+	//
+	//	completed:<seconds>.<microseconds>:<label>[\x00<trace>]
+	legacyDonePrefix = "completed:"
 )
 
 // holdValue returns the value that is stored for a hold. Extend and Release compare all of it.
@@ -51,6 +57,10 @@ type record struct {
 
 // parseValue decodes a stored value and reports whether latchkit wrote it.
 func parseValue(value string) (r record, ours bool) {
+	if rest, ok := strings.CutPrefix(value, legacyDonePrefix); ok {
+		return parseLegacyDone(rest), true
+	}
+
 	fields := strings.SplitN(value, " ", 8)
 	if !strings.HasPrefix(value, valuePrefix) || len(fields) < 7 {
 		return r, false
@@ -65,6 +75,18 @@ func parseValue(value string) (r record, ours bool) {
 		r.result = []byte(fields[7])
 	}
 	return r, true
+}
+
+func parseLegacyDone(text string) record {
+	clock, label, _ := strings.Cut(text, ":")
+	r := record{kind: kindDone}
+	r.label, _, _ = strings.Cut(label, "\x00")
+
+	var seconds, micros int64
+	if _, err := fmt.Sscanf(clock, "%d.%d", &seconds, &micros); err == nil {
+		r.since = time.Unix(seconds, micros*1000)
+	}
+	return r
 }
 
 // notAcquired returns the error for a key at which value is stored for another leftMillis.

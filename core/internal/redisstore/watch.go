@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -28,7 +29,10 @@ const (
 // breaks, go-redis reconnects and subscribes again. Every confirmed subscription wakes its
 // watchers, so a release in between is not missed.
 type watcher struct {
-	rdb redis.UniversalClient
+	rdb redis.UniversalClient // nil if the client cannot subscribe
+	// refused is set while the server replies with an error, for example because SUBSCRIBE is
+	// disabled.
+	refused atomic.Bool
 
 	// writeMu serializes SUBSCRIBE and UNSUBSCRIBE, so that the last one sent is the current one.
 	writeMu sync.Mutex
@@ -47,8 +51,15 @@ type channel struct {
 
 // Watch implements [driver.Backend].
 func (s *Store) Watch(key driver.Key, wake func(turn string)) (stop func()) {
+	if s.watcher.rdb == nil || s.router.rewritesKeys() {
+		go wake("")
+		return func() {}
+	}
 	return s.watcher.add(keysOf(key).companion(waitQueue), &wake)
 }
+
+// works reports whether subscriptions can be expected to succeed.
+func (w *watcher) works() bool { return w.rdb != nil && !w.refused.Load() }
 
 // add registers wake for the named channel.
 func (w *watcher) add(name string, wake *func(string)) (stop func()) {
@@ -67,7 +78,7 @@ func (w *watcher) add(name string, wake *func(string)) (stop func()) {
 		go w.syncSubscription(name)
 	}
 	ch.wakes[wake] = struct{}{}
-	if ch.confirmed {
+	if ch.confirmed || w.refused.Load() {
 		go (*wake)("")
 	}
 
@@ -123,6 +134,10 @@ func (w *watcher) receive(sub *redis.PubSub) {
 			w.dispatch(msg)
 		case errors.Is(err, redis.ErrClosed):
 			return
+		case isReply(err):
+			pinged = false
+			w.noteRefusal()
+			time.Sleep(receiveBackoff)
 		case isTimeout(err) && !pinged:
 			pinged = true
 			_ = sub.Ping(ctx)
@@ -150,6 +165,9 @@ func (w *watcher) dispatch(msg any) {
 		name, turn = m.Channel, m.Payload
 	case *redis.Subscription:
 		name = m.Channel // after UNSUBSCRIBE too, but then the channel has no watchers
+		if m.Kind == "subscribe" {
+			w.refused.Store(false)
+		}
 	}
 
 	var wakes []*func(string)
@@ -163,6 +181,25 @@ func (w *watcher) dispatch(msg any) {
 	// The mutex is not held here, because a watcher may call stop.
 	for _, wake := range wakes {
 		(*wake)(turn)
+	}
+}
+
+// noteRefusal wakes all watchers the first time the server refuses. Their next attempt then learns
+// that it has to poll.
+func (w *watcher) noteRefusal() {
+	if w.refused.Swap(true) {
+		return
+	}
+
+	var wakes []*func(string)
+	w.mu.Lock()
+	for _, ch := range w.channels {
+		wakes = slices.AppendSeq(wakes, maps.Keys(ch.wakes))
+	}
+	w.mu.Unlock()
+
+	for _, wake := range wakes {
+		(*wake)("")
 	}
 }
 
