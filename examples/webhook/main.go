@@ -1,26 +1,29 @@
-// Webhook: a payment provider sends each event three times, for it cannot know what has arrived. Each is booked once.
+// Webhook receives each event of a payment provider three times, each time with a new timestamp and
+// signature, and books it once.
 //
-//	go run ./examples/webhook                        on a Redis inside the program
-//	go run ./examples/webhook -redis localhost:6379  on a real one
+//	go run ./examples/webhook                        with an embedded Redis
+//	go run ./examples/webhook -redis localhost:6379  with your own
 package main
 
 import (
+	"bytes"
 	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/internal/demo"
+	"github.com/latchkit/latchkit/httplock"
 )
 
 func main() { demo.Main(run) }
@@ -28,7 +31,9 @@ func main() { demo.Main(run) }
 func run(_ context.Context, out io.Writer, redisAddr string) error {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
 	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix(time.Now().Format("webhook:150405.000000:"))) // new events in each run
+
+	// Each run has its own prefix, so that it does not see the events of an earlier run.
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix(time.Now().Format("webhook:150405.000000:")))
 	if err != nil {
 		return err
 	}
@@ -38,82 +43,74 @@ func run(_ context.Context, out io.Writer, redisAddr string) error {
 		locks.Close(ctx)
 	}()
 
-	account := &account{locks: locks, brokenFor: "evt_3"}
-	server := httptest.NewServer(account) // stands for the service's own
+	// The event ID identifies a delivery. Its body differs each time, so it must not be compared.
+	deduplicate := httplock.By(httplock.Named("event", httplock.JSON("id")),
+		httplock.WithLocker(locks),
+		httplock.WithReplay(72*time.Hour),
+		httplock.WithoutFingerprint(),
+		httplock.WithAcquire(core.WithWait(10*time.Second)))
+
+	// The signature is checked first, so that a forged request cannot lock an event or read its
+	// stored response.
+	account := &account{failOnce: "evt_3"}
+	server := httptest.NewServer(verifySignature(deduplicate(account)))
 	defer server.Close()
-	return deliver(out, server.URL, account)
+
+	return deliverEvents(out, server.URL, account)
+}
+
+// secret is shared with the provider.
+var secret = []byte("example secret")
+
+func sign(body []byte) string {
+	mac := hmac.New(sha256.New, secret)
+	mac.Write(body)
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+func verifySignature(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 64<<10))
+		if err != nil || !hmac.Equal([]byte(r.Header.Get("Signature")), []byte(sign(body))) {
+			http.Error(w, "bad signature", http.StatusUnauthorized)
+			return
+		}
+
+		r.Body = io.NopCloser(bytes.NewReader(body)) // The lock and the handler read it again.
+		next.ServeHTTP(w, r)
+	})
 }
 
 type event struct {
-	ID     string `json:"id"`
-	Amount int    `json:"amount"`
+	ID     string    `json:"id"`
+	Amount int       `json:"amount"`
+	SentAt time.Time `json:"sent_at"`
 }
 
-// account receives events, and books each once: whichever process gets them, at once or for three days after.
+// account books events. It knows nothing about duplicates.
 type account struct {
-	locks core.Locker
-
-	mu        sync.Mutex
-	balance   int
-	bookings  int
-	brokenFor string // the database is away when this one comes first
+	mu       sync.Mutex
+	balance  int
+	bookings int
+	failOnce string // the event whose first booking fails, as if the database were down
 }
 
 func (a *account) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var e event
-	if err := json.NewDecoder(r.Body).Decode(&e); err != nil || e.ID == "" {
-		http.Error(w, "no event", http.StatusBadRequest)
+	if err := json.NewDecoder(r.Body).Decode(&e); err != nil {
+		http.Error(w, "not an event", http.StatusBadRequest)
 		return
 	}
-	ctx := context.WithoutCancel(r.Context()) // a provider that is out of patience does not stop a booking
-	balance, err := core.Once(ctx, a.locks, core.JoinKey("event", e.ID), 72*time.Hour, func(context.Context) (int, error) {
-		return a.book(e)
-	}, core.WithWait(10*time.Second))
-	if err != nil {
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if e.ID == a.failOnce {
+		a.failOnce = ""
 		http.Error(w, "send it again", http.StatusServiceUnavailable)
 		return
 	}
-	fmt.Fprint(w, balance)
-}
 
-func (a *account) book(e event) (balance int, err error) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if e.ID == a.brokenFor {
-		a.brokenFor = ""
-		return 0, errors.New("the database is away")
-	}
 	a.balance += e.Amount
 	a.bookings++
-	return a.balance, nil
-}
-
-// deliver sends five events three times each: twice at once, and once more.
-func deliver(out io.Writer, url string, account *account) error {
-	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "event\tat once\t\tand again")
-	for i := range 5 {
-		body := fmt.Sprintf(`{"id":"evt_%d","amount":10}`, i+1)
-		var answers [3]string
-		var both sync.WaitGroup
-		for n := range 2 {
-			both.Go(func() { answers[n] = post(url, body) })
-		}
-		both.Wait()
-		answers[2] = post(url, body)
-		fmt.Fprintf(table, "evt_%d\t%s\t%s\t%s\n", i+1, answers[0], answers[1], answers[2])
-	}
-	table.Flush()
-	_, err := fmt.Fprintf(out, "\n15 deliveries, %d bookings, balance %d\n", account.bookings, account.balance)
-	return err
-}
-
-func post(url, body string) string {
-	response, err := http.Post(url, "application/json", strings.NewReader(body))
-	if err != nil {
-		return err.Error()
-	}
-	defer response.Body.Close()
-	text, _ := io.ReadAll(response.Body)
-	return fmt.Sprintf("%d %s", response.StatusCode, strings.TrimSpace(string(text)))
+	fmt.Fprint(w, a.balance)
 }

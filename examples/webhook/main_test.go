@@ -18,7 +18,8 @@ func expect(t *testing.T, addr string) {
 	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
 		t.Fatal(err)
 	}
-	if text := out.String(); !strings.HasSuffix(text, "\n15 deliveries, 5 bookings, balance 50\n") || strings.Count(text, "503") != 1 {
+	if text := out.String(); !strings.HasSuffix(text, "\n15 deliveries, 5 bookings, balance 50\n") ||
+		strings.Count(text, "503") != 1 || strings.Count(text, " 200 ") != 14 || !strings.Contains(text, "forged: 401") {
 		t.Error(text)
 	}
 }
