@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 )
 
-// cache is a map that is read on every lock and written a few times in the life of a process: reads take no mutex
-// and allocate nothing, each write copies.
+// A cache is a copy-on-write map with a size limit. It is read for every lock and written a few
+// times in the life of a process, so a read takes no mutex and does not allocate.
 type cache[K comparable, V any] struct {
 	limit int
 	mu    sync.Mutex
@@ -19,16 +19,17 @@ func (c *cache[K, V]) get(key K) (V, bool) {
 		v, ok := (*m)[key]
 		return v, ok
 	}
-	var none V
-	return none, false
+	var zero V
+	return zero, false
 }
 
-// load returns the value of key, made by build when it is new. ok is false when the cache is full: the value was
-// built, and not kept.
+// load returns the value of key, and calls build if there is none. If the cache is full, it returns
+// the built value without storing it, and ok is false.
 func (c *cache[K, V]) load(key K, build func() V) (value V, ok bool) {
 	if v, ok := c.get(key); ok {
 		return v, true
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if v, ok := c.get(key); ok {
@@ -37,6 +38,7 @@ func (c *cache[K, V]) load(key K, build func() V) (value V, ok bool) {
 	if c.len() >= c.limit {
 		return build(), false
 	}
+
 	next := make(map[K]V, c.len()+1)
 	if m := c.m.Load(); m != nil {
 		maps.Copy(next, *m)
@@ -53,7 +55,7 @@ func (c *cache[K, V]) len() int {
 	return 0
 }
 
-// all calls f with every entry there is when it is called.
+// all calls f for each entry of a snapshot.
 func (c *cache[K, V]) all(f func(K, V)) {
 	if m := c.m.Load(); m != nil {
 		for k, v := range *m {

@@ -7,16 +7,17 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// counter is one series of a counter or an up-down counter. The count is kept here and told when the metrics are
-// collected. So it is there as 0 from the start, costs one atomic addition, and is right also when the meter
-// provider is installed in the middle of a hold: an up-down counter that missed the beginning would end below zero.
+// A counter is one series of a counter or up-down counter. The count is kept here and observed at
+// collection. That way the series starts at 0, an update is one atomic addition, and the count is
+// right even if the meter provider is installed while a lock is held. A synchronous up-down counter
+// would miss the increment and end below zero.
 type counter struct {
 	n          atomic.Int64
 	attributes []metric.ObserveOption
 }
 
 func newCounter(base []attribute.KeyValue, more ...attribute.KeyValue) *counter {
-	return &counter{attributes: []metric.ObserveOption{metric.WithAttributeSet(join(base, more...))}}
+	return &counter{attributes: []metric.ObserveOption{metric.WithAttributeSet(attributeSet(base, more...))}}
 }
 
 func (c *counter) add(n int64) { c.n.Add(n) }
@@ -25,7 +26,7 @@ func (c *counter) observe(o metric.Observer, instrument metric.Int64Observable) 
 	o.ObserveInt64(instrument, c.n.Load(), c.attributes...)
 }
 
-// counters are the series of one counter that differ in one attribute, all there from the start.
+// counters are the series of one counter, by the value of one attribute. All exist from the start.
 type counters map[string]*counter
 
 func newCounters(base []attribute.KeyValue, by attribute.Key, values ...string) counters {
@@ -36,7 +37,7 @@ func newCounters(base []attribute.KeyValue, by attribute.Key, values ...string) 
 	return c
 }
 
-// of returns the series of value, or that of all others.
+// of returns the series for value, or the _OTHER series if the value is unknown.
 func (c counters) of(value string) *counter {
 	if n, ok := c[value]; ok {
 		return n
@@ -50,12 +51,13 @@ func (c counters) observe(o metric.Observer, instrument metric.Int64Observable) 
 	}
 }
 
-// join returns the set of both, in memory of its own: attribute.NewSet sorts what it is given.
-func join(base []attribute.KeyValue, more ...attribute.KeyValue) attribute.Set {
+// attributeSet returns the union of base and more. It copies them, because attribute.NewSet sorts
+// its argument in place.
+func attributeSet(base []attribute.KeyValue, more ...attribute.KeyValue) attribute.Set {
 	all := make([]attribute.KeyValue, 0, len(base)+len(more))
 	return attribute.NewSet(append(append(all, base...), more...)...)
 }
 
 func recordWith(base []attribute.KeyValue, more ...attribute.KeyValue) []metric.RecordOption {
-	return []metric.RecordOption{metric.WithAttributeSet(join(base, more...))}
+	return []metric.RecordOption{metric.WithAttributeSet(attributeSet(base, more...))}
 }

@@ -1,54 +1,59 @@
-// Package otellock shows locks in OpenTelemetry: its Tracer, given to core.WithTracer, makes spans and metrics of what
-// the engine does. It needs the API packages only; bring your own SDK.
+// Package otellock exports OpenTelemetry spans and metrics for locks. Pass its [Tracer] to
+// [core.WithTracer]. It imports only the OpenTelemetry API; the program chooses the SDK.
 //
 // # Spans
 //
-// All are of kind INTERNAL, and children of the caller's span, but for lock.renew, which is a root.
+// All spans are of kind INTERNAL. They are children of the caller's span, except for lock.renew,
+// which starts a trace.
 //
-//	lock.acquire   from the call of Acquire to its outcome; commands to Redis are its children
+//	lock.acquire   from the call of Acquire to its outcome; Redis commands are its children
 //	lock.release   a Release that ends a hold; linked to its lock.acquire
-//	lock.renew     a renewal that failed, linked to its lock.acquire
+//	lock.renew     a failed renewal; linked to its lock.acquire
 //
-// At the start, where samplers see them: latchkit.backend, latchkit.kind, latchkit.name (see WithName), latchkit.ttl
-// and latchkit.fair where true (acquire), latchkit.link = acquire on the link (release, renew), latchkit.key (only WithKeyAttribute).
-// At the end of a renew latchkit.ttl and latchkit.slack, what was left of the lease; of a release latchkit.handoff, where
-// true. At the end of an acquire:
+// These attributes are set at the start, where samplers see them: latchkit.backend, latchkit.kind,
+// latchkit.name (see [WithName]) and latchkit.key (see [WithKeyAttribute]). An acquire also has
+// latchkit.ttl, and latchkit.fair if true. It ends with:
 //
-//	latchkit.outcome         acquired, contended, timeout, canceled or error; replayed when the work was done before and the
-//	                         caller was given what came of it
-//	latchkit.attempts        trips to the backend, where it took more than one
-//	latchkit.waited          how long it took in all, and of that, where it is more than 0:
-//	latchkit.waited_gate     behind others of this process
-//	latchkit.waited_backend  for the backend: in trips to it, and until it was back
-//	latchkit.waited_holder   for a holder elsewhere
-//	latchkit.max_wait        how long it was allowed to wait; absent where not at all, and for core.Forever
-//	latchkit.fence           when acquired; 0 where degraded
-//	latchkit.degraded, latchkit.handoff, latchkit.reentry, latchkit.completed   where true
-//	error.type               a word of ours, such as unavailable or lost
+//	latchkit.outcome         acquired, contended, timeout, canceled, error, or replayed if the
+//	                         caller got a stored result
+//	latchkit.attempts        the number of backend calls, if more than one
+//	latchkit.waited          the total duration; its parts follow, each if it is not 0
+//	latchkit.waited_gate     behind other callers in this process
+//	latchkit.waited_backend  in backend calls, and while the backend was unavailable
+//	latchkit.waited_holder   for a holder in another process
+//	latchkit.max_wait        the value of core.WithWait, unless it is 0 or core.Forever
+//	latchkit.fence           the fencing token, if acquired; 0 if degraded
+//	latchkit.degraded, latchkit.handoff, latchkit.reentry, latchkit.completed   each if true
+//	error.type               the class of the error, such as unavailable or lost
 //
-// The events latchkit.wait.start and latchkit.wait.end enclose the wait for another holder. The holder that kept an
-// acquire out is linked, with latchkit.link = holder, under WithHolderLink.
+// A renewal ends with latchkit.ttl and latchkit.slack, the time left on the lease. A release ends
+// with latchkit.handoff if true. Durations are in seconds.
 //
-// A span's status is Error when the backend failed or the lock was lost. Contention, a fallback and a caller that
-// gives up are no errors. Texts of errors are not exported, for they may quote keys; durations are in seconds.
+// The events latchkit.wait.start and latchkit.wait.end enclose the wait for another holder. A link
+// has the attribute latchkit.link: acquire on a release or renewal, and holder on an acquire that
+// found the lock held (see [WithHolderLink]).
+//
+// The status of a span is Error if the backend failed or the lock was lost. Contention, a fallback
+// and a caller that gives up are not errors. Error texts are not exported, because they may quote keys.
 //
 // # Metrics
 //
-//	latchkit.acquire.duration      s   how long Acquire took, by latchkit.outcome
+//	latchkit.acquire.duration      s   duration of Acquire, by latchkit.outcome
 //	latchkit.hold.duration         s   how long locks were held, by latchkit.end: released or lost
 //	latchkit.hold.ttl_ratio        1   the same, as a multiple of the TTL
-//	latchkit.renewal.slack         s   what was left of a lease when it was renewed
-//	latchkit.renewal.slack_ratio   1   the same, as a part of the TTL
-//	latchkit.contentions               acquires that met another holder
+//	latchkit.renewal.slack         s   time left on a lease when it was renewed
+//	latchkit.renewal.slack_ratio   1   the same, as a fraction of the TTL
+//	latchkit.contentions               acquires that found the lock held
 //	latchkit.lost                      locks lost before their release, by latchkit.reason
-//	latchkit.renewal.failures          renewals that failed, by error.type
+//	latchkit.renewal.failures          failed renewals, by error.type
 //	latchkit.held                      locks held now
 //	latchkit.waiting                   acquires waiting now
 //	latchkit.fallback.grants           locks granted without the backend, by latchkit.reason
-//	latchkit.breaker.state             1 for the state a breaker is in, else 0, by latchkit.state
-//	latchkit.breaker.transitions       its changes, by latchkit.from and latchkit.to
-//	latchkit.clock.offset          s   how far a RedLock node's clock is ahead of ours
+//	latchkit.breaker.state             1 for a breaker's current latchkit.state, 0 for the others
+//	latchkit.breaker.transitions       changes of that state, by latchkit.from and latchkit.to
+//	latchkit.clock.offset          s   how far a RedLock node's clock is ahead of this process's
 //
-// The first ten have latchkit.backend, latchkit.kind and latchkit.name; the fallback's grants the backend; the rest the
-// backend and the node. The key is in none: ten thousand keys are one series. Counters are there as 0 from the start.
+// The first ten have the attributes latchkit.backend, latchkit.kind and latchkit.name. Fallback
+// grants have the backend, and the last three the backend and latchkit.node. No metric has the key,
+// so the number of keys does not affect the number of series. Counters start at 0.
 package otellock

@@ -13,7 +13,7 @@ import (
 	"github.com/latchkit/latchkit/otellock"
 )
 
-// The Tracer uses the providers that the program has installed in package otel; most programs need no option.
+// By default the Tracer uses the global providers of package otel.
 func ExampleNew() {
 	locks, err := core.New(core.Local(), core.WithTracer(otellock.New()))
 	if err != nil {
@@ -30,7 +30,7 @@ func ExampleNew() {
 	// <nil>
 }
 
-// lock takes a lock that tracer is told of.
+// lock takes and releases one lock with the given tracer.
 func lock(tracer core.Tracer) {
 	locks, err := core.New(core.Local(), core.WithTracer(tracer))
 	if err != nil {
@@ -40,19 +40,19 @@ func lock(tracer core.Tracer) {
 	fmt.Println(core.Do(context.Background(), locks, "order:42", func(context.Context) error { return nil }))
 }
 
-// Without it spans go to the global provider, which may be installed later.
+// The default is the global provider, which may be installed later.
 func ExampleWithTracerProvider() {
 	lock(otellock.New(otellock.WithTracerProvider(otel.GetTracerProvider())))
 	// Output: <nil>
 }
 
-// Without it metrics go to the global provider, which may be installed later.
+// The default is the global provider, which may be installed later.
 func ExampleWithMeterProvider() {
 	lock(otellock.New(otellock.WithMeterProvider(otel.GetMeterProvider())))
 	// Output: <nil>
 }
 
-// Spans with the key, hashed or cut where it is personal.
+// Show the key on spans. Hash or shorten it if it is personal data.
 func ExampleWithKeyAttribute() {
 	lock(otellock.New(otellock.WithKeyAttribute(func(key string) string {
 		fmt.Println("on the span:", key)
@@ -63,8 +63,8 @@ func ExampleWithKeyAttribute() {
 	// <nil>
 }
 
-// Metrics by the kind of thing that is locked: one series for all orders, one for all users. Only these names become labels: the
-// rest of a key may be whatever a client has sent.
+// One series for all orders and one for all users. Only these names become labels, because the rest
+// of a key may be client input.
 func ExampleWithName() {
 	name := regexp.MustCompile(`^(order|user)\b`).FindString
 	lock(otellock.New(otellock.WithName(name)))
@@ -74,7 +74,7 @@ func ExampleWithName() {
 	// "user" ""
 }
 
-// A lock that is taken a thousand times a second may have metrics alone.
+// Drop the spans of a very frequent lock, and keep its metrics.
 func ExampleWithFilter() {
 	lock(otellock.New(otellock.WithFilter(func(_ context.Context, e core.AcquireStart) bool {
 		return !strings.HasPrefix(e.Key, "counter:")
@@ -82,7 +82,7 @@ func ExampleWithFilter() {
 	// Output: <nil>
 }
 
-// A request that was kept out links to the one that held it up, also in another process.
+// A request that finds the lock held links to the holder, also across processes.
 func ExampleWithHolderLink() {
 	lock(otellock.New(otellock.WithHolderLink()))
 	// Output: <nil>

@@ -10,11 +10,11 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// failures are the words of error.type. The first that fits counts, so the more telling come first: an ErrLost may
-// wrap the ErrUnavailable that led to it.
-var failures = []struct {
+// errorTypes maps errors to the values of error.type. The first match wins, so the more specific
+// come first: an ErrLost may wrap the ErrUnavailable that caused it.
+var errorTypes = []struct {
 	err  error
-	word string
+	name string
 }{
 	{core.ErrLost, "lost"},
 	{core.ErrUnavailable, "unavailable"},
@@ -31,30 +31,33 @@ var failures = []struct {
 	{core.ErrNotAcquired, "not_acquired"},
 }
 
-// failure returns the word for err and a description of our own making. The text of err stays out: it may quote the
-// key, and a server that echoes the arguments of a command it does not know would have us export the owner.
-func failure(err error) (word, description string) {
-	word, description = other, "latchkit: unknown error"
-	for _, f := range failures {
+// classifyError returns the error.type of err and a description. It does not use the text of err,
+// which may quote the key, or the owner token if a server echoes the arguments of a command.
+func classifyError(err error) (errorType, description string) {
+	errorType, description = other, "latchkit: unknown error"
+	for _, f := range errorTypes {
 		if errors.Is(err, f.err) {
-			word, description = f.word, f.err.Error()
+			errorType, description = f.name, f.err.Error()
 			break
 		}
 	}
-	if c := cause(err); c != "" {
+
+	if c := describeCause(err); c != "" {
 		description += ": " + c
 	}
-	return word, description
+	return errorType, description
 }
 
-// cause names what lies below err in words that cannot carry a key or an owner, or returns "".
-func cause(err error) string {
+// describeCause names the underlying error in words that cannot contain a key or an owner token. It
+// returns "" for an unknown cause.
+func describeCause(err error) string {
 	var reply interface{ RedisError() }
 	var errno syscall.Errno
 	var network net.Error
+
 	switch {
 	case errors.As(err, &reply):
-		return code(reply.(error).Error())
+		return redisErrorCode(reply.(error).Error())
 	case errors.As(err, &errno):
 		return errno.Error()
 	case errors.As(err, &network) && network.Timeout():
@@ -65,8 +68,9 @@ func cause(err error) string {
 	return ""
 }
 
-// code returns the code that stands before the text in an error of a Redis server, such as CLUSTERDOWN.
-func code(reply string) string {
+// redisErrorCode returns the first word of an error reply, such as CLUSTERDOWN, or "" if that is
+// not a code.
+func redisErrorCode(reply string) string {
 	word, _, _ := strings.Cut(reply, " ")
 	if len(word) > 32 || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
 		return ""

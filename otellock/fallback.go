@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/metric"
 )
 
-// nodeID names one node of a backend.
+// A nodeID identifies one node of a backend.
 type nodeID struct{ backend, node string }
 
 const (
@@ -19,48 +19,51 @@ const (
 	maxReasons = 50
 )
 
-// breaker holds the counts of one breaker.
+// A breaker holds the series of one circuit breaker.
 type breaker struct {
-	mu          sync.Mutex // a scrape sees all of a change or nothing of it
+	mu          sync.Mutex // makes a transition atomic for a collection
 	state       counters
 	transitions map[[2]string]*transition
 }
 
-// transition counts each event once, though every engine over the same fallback tells it.
+// A transition counts each event once, although every engine that shares the fallback reports it.
 type transition struct {
 	*counter
-	last int64 // when the last one was
+	lastAt int64 // the time of the latest event, in Unix nanoseconds
 }
 
 var breakerStates = []string{"closed", "open", "half-open"}
 
-// breakerTransitions are those that a breaker can make; each is there as 0 from its first event.
+// breakerTransitions are the possible transitions. Their series start at 0 with the first event of
+// a breaker.
 var breakerTransitions = [][2]string{
 	{"closed", "open"}, {"open", "half-open"}, {"half-open", "open"}, {"half-open", "closed"},
 }
 
-// Breaker implements core.BreakerTracer.
+// Breaker implements [core.BreakerTracer].
 func (t *Tracer) Breaker(e core.BreakerEvent) {
 	id := nodeID{e.Backend, e.Node}
 	b, _ := t.breakers.load(id, func() *breaker { return t.newBreaker(id) })
+
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for state, c := range b.state {
-		var here int64
+		var active int64
 		if state == e.To {
-			here = 1
+			active = 1
 		}
-		c.n.Store(here)
+		c.n.Store(active)
 	}
+
 	at := e.At.UnixNano()
-	if c, ok := b.transitions[[2]string{e.From, e.To}]; ok && c.last != at {
-		c.last = at
+	if c, ok := b.transitions[[2]string{e.From, e.To}]; ok && c.lastAt != at {
+		c.lastAt = at
 		c.add(1)
 	}
 }
 
 func (t *Tracer) newBreaker(id nodeID) *breaker {
-	base := concat(t.metricAttributes, node(id))
+	base := concat(t.metricAttributes, nodeAttributes(id))
 	b := &breaker{state: make(counters), transitions: make(map[[2]string]*transition)}
 	for _, s := range breakerStates {
 		b.state[s] = newCounter(base, attrState.String(s))
@@ -69,30 +72,30 @@ func (t *Tracer) newBreaker(id nodeID) *breaker {
 		b.transitions[change] = &transition{counter: newCounter(base, attrFrom.String(change[0]), attrTo.String(change[1]))}
 	}
 	for _, reason := range grantReasons {
-		t.grant(id.backend, reason)
+		t.grantCounter(id.backend, reason)
 	}
 	return b
 }
 
-// grantID names why a backend's fallback granted.
+// A grantID identifies a series of fallback grants.
 type grantID struct{ backend, reason string }
 
-// grantReasons are there as 0 from the first word of a backend's breaker.
+// grantReasons start at 0 with the first event of a backend's breaker.
 var grantReasons = []string{"open", "half-open", other}
 
-// degraded counts a lock that was granted without the backend.
-func (t *Tracer) degraded(backend, reason string) {
+// countFallbackGrant counts a lock that was granted without the backend.
+func (t *Tracer) countFallbackGrant(backend, reason string) {
 	if reason == "" {
 		reason = other
 	}
-	t.grant(backend, reason).add(1)
+	t.grantCounter(backend, reason).add(1)
 }
 
-// grant returns the series of backend and reason, or that of the rest when there are too many.
-func (t *Tracer) grant(backend, reason string) *counter {
+// grantCounter returns the series for backend and reason, or a shared one if there are too many.
+func (t *Tracer) grantCounter(backend, reason string) *counter {
 	c, ok := t.grants.load(grantID{backend, reason}, func() *counter {
 		return newCounter(t.metricAttributes,
-			attrBackend.String(text(backend, maxClass)), attrReason.String(text(reason, maxClass)))
+			attrBackend.String(sanitize(backend, maxClassBytes)), attrReason.String(sanitize(reason, maxClassBytes)))
 	})
 	if !ok {
 		return t.otherGrants
@@ -109,6 +112,7 @@ func (t *Tracer) collectFallback(o metric.Observer) {
 			c.observe(o, t.breakerTransitions)
 		}
 	})
+
 	t.grants.all(func(_ grantID, c *counter) { c.observe(o, t.fallbackGrants) })
 	if t.breakers.len() == 0 {
 		t.zero.observe(o, t.breakerTransitions)
@@ -116,17 +120,17 @@ func (t *Tracer) collectFallback(o metric.Observer) {
 	t.otherGrants.observe(o, t.fallbackGrants)
 }
 
-// clock holds the offset of one node's clock, as the bits of a float64 in seconds.
+// A clock holds the offset of one node's clock in seconds, as the bits of a float64.
 type clock struct {
 	seconds    atomic.Uint64
 	attributes []metric.ObserveOption
 }
 
-// ClockOffset implements core.ClockTracer.
+// ClockOffset implements [core.ClockTracer].
 func (t *Tracer) ClockOffset(backend, nodeName string, offset time.Duration) {
 	id := nodeID{backend, nodeName}
 	c, _ := t.clocks.load(id, func() *clock {
-		return &clock{attributes: []metric.ObserveOption{metric.WithAttributeSet(join(t.metricAttributes, node(id)...))}}
+		return &clock{attributes: []metric.ObserveOption{metric.WithAttributeSet(attributeSet(t.metricAttributes, nodeAttributes(id)...))}}
 	})
 	c.seconds.Store(math.Float64bits(offset.Seconds()))
 }
@@ -137,6 +141,6 @@ func (t *Tracer) collectClocks(o metric.Observer) {
 	})
 }
 
-func node(id nodeID) []attribute.KeyValue {
-	return []attribute.KeyValue{attrBackend.String(text(id.backend, maxClass)), attrNode.String(text(id.node, maxClass))}
+func nodeAttributes(id nodeID) []attribute.KeyValue {
+	return []attribute.KeyValue{attrBackend.String(sanitize(id.backend, maxClassBytes)), attrNode.String(sanitize(id.node, maxClassBytes))}
 }

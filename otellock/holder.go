@@ -7,10 +7,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// traceparent is the W3C header whose value a note is. Baggage and trace state stay at home: they may say anything.
+// A note is the value of this W3C header. Baggage and trace state are left out, because they may
+// contain anything.
 const traceparent = "traceparent"
 
-// Note implements core.Noter. It is empty without WithHolderLink, and for a span that nobody will find.
+// Note implements [core.Noter]. It returns "" without [WithHolderLink], and if the span is not
+// sampled.
 func (t *Tracer) Note(ctx context.Context) string {
 	if !t.holderLink || !trace.SpanContextFromContext(ctx).IsSampled() {
 		return ""
@@ -20,9 +22,9 @@ func (t *Tracer) Note(ctx context.Context) string {
 	return carrier[traceparent]
 }
 
-// noted returns the span context in a note. Anyone who can write to the store can write a note, so what is not one
-// of ours gives an invalid span context.
-func noted(note string) trace.SpanContext {
+// parseNote returns the span context in a note. Anyone who can write to the backend can write a
+// note, so other text gives an invalid span context.
+func parseNote(note string) trace.SpanContext {
 	if note == "" {
 		return trace.SpanContext{}
 	}

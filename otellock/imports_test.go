@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// The SDK is the user's choice: code outside the tests imports API packages only.
+// Users choose their SDK, so the package imports only the API.
 func TestNoSDKIsImported(t *testing.T) {
 	pkg, err := build.ImportDir(".", 0)
 	if err != nil {

@@ -48,29 +48,29 @@ const (
 	attrState         = attribute.Key("latchkit.state")
 	attrFrom          = attribute.Key("latchkit.from")
 	attrTo            = attribute.Key("latchkit.to")
-	// The one name that is not ours: every OpenTelemetry backend knows it.
+	// From the semantic conventions of OpenTelemetry.
 	attrErrorType = attribute.Key("error.type")
 )
 
 // The values of latchkit.link.
 const (
-	linkAcquire = "acquire" // from a release or a failed renewal to the acquire of its hold
-	linkHolder  = "holder"  // from an acquire to that of the holder that kept it out
+	linkAcquire = "acquire" // from a release or a failed renewal to the acquire of the lock
+	linkHolder  = "holder"  // from an acquire to that of the holder that blocked it
 )
 
-// other stands for a value beyond those that are told apart, as in OpenTelemetry's own conventions.
+// other replaces unknown values and those beyond a limit, as in OpenTelemetry's conventions.
 const other = "_OTHER"
 
 const (
-	unnamed     = "unnamed" // the class of every key without WithName
-	maxClasses  = 200       // of keys; WithName maps to few, and a mistake in it must not flood the metrics
-	maxProfiles = 1000      // classes, each with the TTLs it is locked with
-	maxClass    = 128       // bytes of a class
-	maxKey      = 512       // bytes of a key on a span
+	unnamed       = "unnamed" // the class of every key without WithName
+	maxClasses    = 200       // so that a mistake in WithName cannot flood the metrics
+	maxProfiles   = 1000      // combinations of a class and lock options
+	maxClassBytes = 128
+	maxKeyBytes   = 512 // of a key on a span
 )
 
-// text returns s fit for an attribute: cut to limit bytes, and valid UTF-8, since OTLP loses a whole batch of spans
-// over one string that is not.
-func text(s string, limit int) string {
+// sanitize cuts s to limit bytes and makes it valid UTF-8. OTLP drops a whole batch of spans if one
+// string is invalid.
+func sanitize(s string, limit int) string {
 	return strings.ToValidUTF8(s[:min(len(s), limit)], "\uFFFD")
 }

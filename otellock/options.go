@@ -13,11 +13,11 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Option sets what a Tracer records. A nil Option, and an Option given nil, are ignored.
+// An Option configures a [Tracer]. A nil Option, and an Option with a nil argument, are ignored.
 type Option func(*config)
 
-// Filter tells whether an Acquire, with the release and the failed renewals of its hold, gets spans. ctx is the one
-// given to Acquire. It is called on every Acquire, so it should be quick.
+// A Filter reports whether an Acquire, its release and its failed renewals get spans. ctx is the
+// context passed to Acquire. It is called for every Acquire, so it should be fast.
 type Filter func(ctx context.Context, e core.AcquireStart) bool
 
 type config struct {
@@ -38,6 +38,7 @@ func newConfig(opts []Option) config {
 			o(&c)
 		}
 	}
+
 	if c.tracerProvider == nil {
 		c.tracerProvider = otel.GetTracerProvider()
 	}
@@ -47,8 +48,8 @@ func newConfig(opts []Option) config {
 	return c
 }
 
-// WithTracerProvider makes the spans with tp; with the global provider unless set. The global one may be installed
-// after New.
+// WithTracerProvider sets the provider of the spans. The default is the global provider, which may
+// be installed after [New].
 func WithTracerProvider(tp trace.TracerProvider) Option {
 	return func(c *config) {
 		if tp != nil {
@@ -57,8 +58,8 @@ func WithTracerProvider(tp trace.TracerProvider) Option {
 	}
 }
 
-// WithMeterProvider makes the metrics with mp; with the global provider unless set. The global one may be installed
-// after New: what was counted before then is exported too, save for the histograms.
+// WithMeterProvider sets the provider of the metrics. The default is the global provider, which may
+// be installed after [New]. Earlier counts are then exported too, except for the histograms.
 func WithMeterProvider(mp metric.MeterProvider) Option {
 	return func(c *config) {
 		if mp != nil {
@@ -67,9 +68,9 @@ func WithMeterProvider(mp metric.MeterProvider) Option {
 	}
 }
 
-// WithKeyAttribute puts latchkit.key on spans, never on metrics: what show returns for the key, at most 512 bytes,
-// or nothing when that is empty. Keys are often personal data (an order, a user), so none is shown without it; show
-// may shorten or hash.
+// WithKeyAttribute adds latchkit.key to spans, but never to metrics. Its value is what show returns
+// for the key, cut to 512 bytes; an empty value is left out. Keys are often personal data, so they
+// are not exported by default, and show may shorten or hash them.
 func WithKeyAttribute(show func(key string) string) Option {
 	return func(c *config) {
 		if show != nil {
@@ -78,11 +79,12 @@ func WithKeyAttribute(show func(key string) string) Option {
 	}
 }
 
-// WithName gives latchkit.name, on spans and metrics: the class that a key belongs to, such as "order" for
-// "order:42". Every class is a series of its own in every metric, so there must be few; after 200 the rest are one,
-// "_OTHER". Without it, and where class returns "", the class is "unnamed": return it for all but the names that you know,
-// since a key may hold what a client has sent. class must give equal keys equal classes, and must neither block nor use the locks: it may be
-// called while the engine is locked.
+// WithName sets latchkit.name on spans and metrics to the class of the key, such as "order" for
+// "order:42". Each class is a series in every metric, so there must be few: those after the first
+// 200 become "_OTHER". Without this option, or if class returns "", the name is "unnamed".
+//
+// Return "" for every name that you do not know, because a key may contain client input. The
+// function must return the same class for the same key, and must not block or use the locks.
 func WithName(class func(key string) string) Option {
 	return func(c *config) {
 		if class != nil {
@@ -91,19 +93,21 @@ func WithName(class func(key string) string) Option {
 	}
 }
 
-// WithSpanAttributes adds attributes to every span, at its start, so that samplers see them.
+// WithSpanAttributes adds attributes to every span. They are set at its start, so samplers see
+// them.
 func WithSpanAttributes(attributes ...attribute.KeyValue) Option {
 	return func(c *config) { c.spanAttributes = slices.Concat(c.spanAttributes, attributes) }
 }
 
-// WithMetricAttributes adds attributes to every metric. Where a process has locks in two Redis, give each a Tracer of its own with
-// one that tells them apart: else the breaker of a fallback that is closed hides the other's that is open.
+// WithMetricAttributes adds attributes to every metric. If a process has locks in two Redis
+// deployments, give each its own Tracer with a distinguishing attribute. Otherwise the closed
+// breaker of one hides the open breaker of the other.
 func WithMetricAttributes(attributes ...attribute.KeyValue) Option {
 	return func(c *config) { c.metricAttributes = slices.Concat(c.metricAttributes, attributes) }
 }
 
-// WithFilter leaves out the spans of an Acquire for which f returns false, and of its release. Given several times,
-// all must agree. Metrics count every Acquire all the same.
+// WithFilter drops the spans of each Acquire for which f returns false, and of its release. With
+// several filters, all must return true. Metrics still count every Acquire.
 func WithFilter(f Filter) Option {
 	return func(c *config) {
 		if f != nil {
@@ -112,10 +116,10 @@ func WithFilter(f Filter) Option {
 	}
 }
 
-// WithHolderLink leaves the span context of a sampled acquire (a W3C traceparent, 55 bytes) beside the lock in the
-// backend for as long as it is held. An acquire that the lock keeps out then links to it, also from another process: from
-// the slow request to the one that held it up. lockctl and the page of locks show the trace of who holds a lock, and of who
-// waits for it.
+// WithHolderLink stores the span context of a sampled acquire in the lock, as a W3C traceparent of
+// 55 bytes. An acquire that finds the lock held links to that span, also across processes, which
+// leads from a slow request to the one that blocked it. lockctl and the debug page then show the
+// traces of holders and waiters.
 func WithHolderLink() Option { return func(c *config) { c.holderLink = true } }
 
 // class returns the low-cardinality name of key.
@@ -123,34 +127,36 @@ func (t *Tracer) class(key string) string {
 	if t.name == nil {
 		return unnamed
 	}
-	raw := guard("WithName", t.name, key)
+	raw := callSafely("WithName", t.name, key)
 	if raw == "" {
 		return unnamed
 	}
-	class, ok := t.classes.load(raw, func() string { return text(raw, maxClass) })
+
+	class, ok := t.classes.load(raw, func() string { return sanitize(raw, maxClassBytes) })
 	if ok {
 		return class
 	}
+
 	t.tooMany.Do(func() {
 		otel.Handle(fmt.Errorf("latchkit: otellock.WithName gave more than %d names; the rest are %q", maxClasses, other))
 	})
 	return other
 }
 
-// keyOf returns what spans show of key, or "".
+// keyOf returns the value of latchkit.key, or "" if the key is not to be shown.
 func (t *Tracer) keyOf(key string) string {
 	if t.keyAttribute == nil {
 		return ""
 	}
-	return text(guard("WithKeyAttribute", t.keyAttribute, key), maxKey)
+	return sanitize(callSafely("WithKeyAttribute", t.keyAttribute, key), maxKeyBytes)
 }
 
-// wanted asks the filters.
-func (t *Tracer) wanted(ctx context.Context, e core.AcquireStart) (yes bool) {
+// passesFilters reports whether all filters accept the Acquire. A filter that panics rejects it.
+func (t *Tracer) passesFilters(ctx context.Context, e core.AcquireStart) bool {
 	if len(t.filters) == 0 {
 		return true
 	}
-	defer recovered("WithFilter")
+	defer reportPanic("WithFilter")
 	for _, f := range t.filters {
 		if !f(ctx, e) {
 			return false
@@ -159,16 +165,15 @@ func (t *Tracer) wanted(ctx context.Context, e core.AcquireStart) (yes bool) {
 	return true
 }
 
-// guard calls a user's function. It runs in the middle of the engine, so a panic is reported and costs the name, not
-// the lock.
-func guard(option string, f func(string) string, key string) string {
-	defer recovered(option)
+// callSafely calls the function of an option. If that panics, it reports the panic and returns "".
+func callSafely(option string, f func(string) string, key string) string {
+	defer reportPanic(option)
 	return f(key)
 }
 
-func recovered(option string) {
+func reportPanic(option string) {
 	if recover() != nil {
-		// Without its value, which may quote the key.
+		// The value of the panic is left out, because it may quote the key.
 		otel.Handle(fmt.Errorf("%w: otellock.%s", errPanicked, option))
 	}
 }

@@ -9,15 +9,15 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// seriesID is what tells the series of a metric apart: never the key.
+// A seriesID has the attributes that distinguish series. The key is never one of them.
 type seriesID struct {
 	backend string
 	kind    core.Kind
 	name    string
 }
 
-// series holds the counts of one seriesID, and every set of attributes that its measurements need, so that none is
-// made while a lock is taken.
+// A series holds the counts of one seriesID. It also has every attribute set that its measurements
+// need, so that taking a lock allocates none.
 type series struct {
 	spanAttributes []attribute.KeyValue
 
@@ -31,11 +31,11 @@ type series struct {
 	renewed  []metric.RecordOption
 }
 
-// The reasons of a loss, the failures of a renewal and the ends of a hold that have a series of their own.
+// The attribute values that have a series of their own.
 var (
-	lossReasons  = []string{"expired", "deleted", "taken", "unavailable", "forced", "closed"}
-	renewalWords = []string{"lost", "unavailable", "denied", "conflict"}
-	outcomes     = []core.Outcome{core.OutcomeAcquired, core.OutcomeReplayed, core.OutcomeContended, core.OutcomeTimeout,
+	lossReasons       = []string{"expired", "deleted", "taken", "unavailable", "forced", "closed"}
+	renewalErrorTypes = []string{"lost", "unavailable", "denied", "conflict"}
+	outcomes          = []core.Outcome{core.OutcomeAcquired, core.OutcomeReplayed, core.OutcomeContended, core.OutcomeTimeout,
 		core.OutcomeCanceled, core.OutcomeError}
 	ends = []string{endReleased, endLost}
 )
@@ -45,7 +45,7 @@ const (
 	endLost     = "lost"
 )
 
-// seriesOf returns the series of a hold.
+// seriesOf returns the series for these attributes, and creates it if necessary.
 func (t *Tracer) seriesOf(backend string, kind core.Kind, name string) *series {
 	id := seriesID{backend, kind, name}
 	s, _ := t.series.load(id, func() *series { return t.newSeries(id) })
@@ -54,7 +54,7 @@ func (t *Tracer) seriesOf(backend string, kind core.Kind, name string) *series {
 
 func (t *Tracer) newSeries(id seriesID) *series {
 	identity := []attribute.KeyValue{
-		attrBackend.String(text(id.backend, maxClass)), attrKind.String(id.kind.String()), attrName.String(id.name),
+		attrBackend.String(sanitize(id.backend, maxClassBytes)), attrKind.String(id.kind.String()), attrName.String(id.name),
 	}
 	base := concat(t.metricAttributes, identity)
 	s := &series{
@@ -63,11 +63,12 @@ func (t *Tracer) newSeries(id seriesID) *series {
 		waiting:         newCounter(base),
 		contentions:     newCounter(base),
 		lost:            newCounters(base, attrReason, lossReasons...),
-		renewalFailures: newCounters(base, attrErrorType, renewalWords...),
+		renewalFailures: newCounters(base, attrErrorType, renewalErrorTypes...),
 		acquired:        make(map[core.Outcome][]metric.RecordOption),
 		ended:           make(map[string][]metric.RecordOption),
 		renewed:         recordWith(base),
 	}
+
 	for _, o := range outcomes {
 		s.acquired[o] = recordWith(base, attrOutcome.String(string(o)))
 	}
@@ -77,14 +78,14 @@ func (t *Tracer) newSeries(id seriesID) *series {
 	return s
 }
 
-// profileID is a seriesID and what else a span shows of every lock taken in the same way.
+// A profileID adds the lock options that spans show to a seriesID.
 type profileID struct {
 	seriesID
 	fair bool
 	ttl  time.Duration
 }
 
-// profile holds what the spans of such locks start with.
+// A profile holds the prebuilt start options for the spans of one profileID.
 type profile struct {
 	*series
 	ttl            time.Duration
@@ -106,6 +107,7 @@ func (t *Tracer) newProfile(id profileID) *profile {
 	if id.fair {
 		start = append(start, attrFair.Bool(true))
 	}
+
 	p := &profile{
 		series:         s,
 		ttl:            id.ttl,
@@ -116,7 +118,7 @@ func (t *Tracer) newProfile(id profileID) *profile {
 	return p
 }
 
-// concat returns a slice without spare room: whoever appends to it copies.
+// concat returns a slice without spare capacity, so that appending to it copies it.
 func concat(a, b []attribute.KeyValue) []attribute.KeyValue {
 	c := make([]attribute.KeyValue, 0, len(a)+len(b))
 	return append(append(c, a...), b...)

@@ -15,12 +15,12 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 )
 
-// Tracer turns what the engine does into spans and metrics: give it to core.WithTracer. It may be used by several
-// engines, and by any number of goroutines. It keeps no goroutine, and needs no Close.
+// Tracer turns the events of the engine into spans and metrics. Pass it to [core.WithTracer]. It is
+// safe for concurrent use, also by several engines. It starts no goroutine and needs no Close.
 type Tracer struct {
 	config
 	instruments
-	tracer trace.Tracer // nil: there are no spans
+	tracer trace.Tracer // nil if the provider is a no-op
 
 	series   cache[seriesID, *series]
 	profiles cache[profileID, *profile]
@@ -41,8 +41,8 @@ var (
 	_ core.ClockTracer   = (*Tracer)(nil)
 )
 
-// New returns a Tracer; without options it uses the global providers, and shows no keys. A metric that the provider refuses
-// is reported to otel.Handle and left out.
+// New returns a Tracer. By default it uses the global providers and exports no keys. If the
+// provider refuses a metric, the error goes to otel.Handle and the metric is left out.
 func New(opts ...Option) *Tracer {
 	t := &Tracer{config: newConfig(opts)}
 	t.classes.limit, t.profiles.limit = maxClasses, maxProfiles
@@ -51,50 +51,51 @@ func New(opts ...Option) *Tracer {
 	t.zero = newCounter(t.metricAttributes)
 	t.otherGrants = newCounter(t.metricAttributes)
 
-	if _, silent := t.tracerProvider.(noop.TracerProvider); !silent {
+	if _, isNoop := t.tracerProvider.(noop.TracerProvider); !isNoop {
 		t.tracer = t.tracerProvider.Tracer(ScopeName, trace.WithInstrumentationVersion(Version))
 	}
 	meter := t.meterProvider.Meter(ScopeName, metric.WithInstrumentationVersion(Version))
 	t.instruments = newInstruments(meter)
-	t.observe(meter)
+	t.registerCallback(meter)
 	return t
 }
 
-// acquiring is the context of an Acquire's trips, with what the Tracer knows of it.
-type acquiring struct {
+// An acquireContext is the context of one Acquire and its backend calls. It carries the Tracer's
+// state.
+type acquireContext struct {
 	context.Context
 	*profile
-	span      trace.Span // nil: there is none
-	traced    bool       // the span is one of its own
+	span      trace.Span // nil if the Acquire was filtered out
+	traced    bool       // span is a new span, not the caller's
 	contended bool
 }
 
-type acquiringKey struct{}
+type acquireContextKey struct{}
 
-// Value finds the acquiring itself below whatever the engine derived from it.
-func (a *acquiring) Value(key any) any {
-	if key == (acquiringKey{}) {
+// Value lets acquireContextOf find the acquireContext in a context that is derived from it.
+func (a *acquireContext) Value(key any) any {
+	if key == (acquireContextKey{}) {
 		return a
 	}
 	return a.Context.Value(key)
 }
 
-func acquiringOf(ctx context.Context) *acquiring {
-	if a, ok := ctx.(*acquiring); ok {
+func acquireContextOf(ctx context.Context) *acquireContext {
+	if a, ok := ctx.(*acquireContext); ok {
 		return a
 	}
-	a, _ := ctx.Value(acquiringKey{}).(*acquiring)
+	a, _ := ctx.Value(acquireContextKey{}).(*acquireContext)
 	return a
 }
 
-// hold is the mark of a lock that is held: what later events need of its acquire.
+// A hold is the Tracer's mark on a held lock. It has what later events need from the acquire.
 type hold struct {
 	*profile
-	span    trace.SpanContext // invalid: not traced, and neither is what follows
-	sampled context.Context   // has the span, for exemplars; nil when it is not sampled
+	span    trace.SpanContext // invalid if the acquire had no span; then the release has none
+	sampled context.Context   // carries span for exemplars; nil if it is not sampled
 }
 
-// context returns one for measurements about the hold.
+// context returns the context for measurements of the hold, which links exemplars to its span.
 func (h *hold) context() context.Context {
 	if h == nil || h.sampled == nil {
 		return context.Background()
@@ -102,26 +103,28 @@ func (h *hold) context() context.Context {
 	return h.sampled
 }
 
-// AcquireStart implements core.Tracer.
+// AcquireStart implements [core.Tracer].
 func (t *Tracer) AcquireStart(ctx context.Context, e core.AcquireStart) context.Context {
-	a := &acquiring{Context: ctx, profile: t.profileOf(&e)}
-	if t.tracer == nil || !t.wanted(ctx, e) {
+	a := &acquireContext{Context: ctx, profile: t.profileOf(&e)}
+	if t.tracer == nil || !t.passesFilters(ctx, e) {
 		return a
 	}
+
 	opts := a.acquireOptions
 	if key := t.keyOf(e.Key); key != "" {
 		opts = append(opts[:len(opts):len(opts)], trace.WithAttributes(attrKey.String(key)))
 	}
 	a.Context, a.span = t.tracer.Start(ctx, spanAcquire, opts...)
-	// Without an SDK a span is none, or the caller's under another name.
+
+	// Without an SDK, Start returns an invalid span or wraps the caller's.
 	span := a.span.SpanContext()
 	a.traced = span.IsValid() && span.SpanID() != trace.SpanContextFromContext(ctx).SpanID()
 	return a
 }
 
-// WaitStart implements core.Tracer.
+// WaitStart implements [core.Tracer].
 func (t *Tracer) WaitStart(ctx context.Context, _ string) {
-	a := acquiringOf(ctx)
+	a := acquireContextOf(ctx)
 	if a == nil {
 		return
 	}
@@ -132,9 +135,9 @@ func (t *Tracer) WaitStart(ctx context.Context, _ string) {
 	}
 }
 
-// WaitEnd implements core.Tracer.
+// WaitEnd implements [core.Tracer].
 func (t *Tracer) WaitEnd(ctx context.Context, _ string) {
-	a := acquiringOf(ctx)
+	a := acquireContextOf(ctx)
 	if a == nil {
 		return
 	}
@@ -144,28 +147,31 @@ func (t *Tracer) WaitEnd(ctx context.Context, _ string) {
 	}
 }
 
-// AcquireEnd implements core.Tracer.
+// AcquireEnd implements [core.Tracer].
 func (t *Tracer) AcquireEnd(ctx context.Context, e core.AcquireEnd) any {
-	a := acquiringOf(ctx)
+	a := acquireContextOf(ctx)
 	if a == nil {
-		a = &acquiring{Context: ctx, profile: t.profileOf(&e.AcquireStart)}
+		a = &acquireContext{Context: ctx, profile: t.profileOf(&e.AcquireStart)}
 	}
-	if a.contended || e.Outcome != core.OutcomeReplayed && errors.Is(e.Err, core.ErrNotAcquired) {
+
+	refusedAsBusy := e.Outcome != core.OutcomeReplayed && errors.Is(e.Err, core.ErrNotAcquired)
+	if a.contended || refusedAsBusy {
 		a.contentions.add(1)
 	}
 	t.acquireDuration.Record(ctx, e.Waited.Seconds(), a.acquired[e.Outcome]...)
+
 	mark := a.mark()
 	if a.span != nil {
 		if a.span.IsRecording() {
-			describe(a.span, &e)
+			setAcquireAttributes(a.span, &e)
 		}
 		a.span.End()
 	}
 	return mark
 }
 
-// mark returns what the engine keeps with the hold.
-func (a *acquiring) mark() *hold {
+// mark returns the value that the engine stores with the hold.
+func (a *acquireContext) mark() *hold {
 	if !a.traced {
 		return a.untraced
 	}
@@ -176,17 +182,19 @@ func (a *acquiring) mark() *hold {
 	return h
 }
 
-// room is for the attributes of one description; a span copies what it is given.
-type room [16]attribute.KeyValue
+// An attributeBuffer can be reused, because a span copies its attributes.
+type attributeBuffer [16]attribute.KeyValue
 
-var rooms = sync.Pool{New: func() any { return new(room) }}
+var attributeBuffers = sync.Pool{New: func() any { return new(attributeBuffer) }}
 
-// describe puts the end of an Acquire on its span. What is as usual is left out: an SDK looks at each attribute several
-// times, and the plain acquire has no more than eight, which fit into the smallest of Go's maps.
-func describe(span trace.Span, e *core.AcquireEnd) {
-	room := rooms.Get().(*room)
-	defer rooms.Put(room)
-	attributes := append(room[:0],
+// setAcquireAttributes records the result of an Acquire on its span. Default values are left out:
+// the SDK processes each attribute several times, and a plain acquire then has at most eight, which
+// fit into Go's smallest map.
+func setAcquireAttributes(span trace.Span, e *core.AcquireEnd) {
+	buffer := attributeBuffers.Get().(*attributeBuffer)
+	defer attributeBuffers.Put(buffer)
+
+	attributes := append(buffer[:0],
 		attrOutcome.String(string(e.Outcome)),
 		attrWaited.Float64(e.Waited.Seconds()),
 	)
@@ -204,6 +212,7 @@ func describe(span trace.Span, e *core.AcquireEnd) {
 	if e.Wait > 0 && e.Wait != core.Forever {
 		attributes = append(attributes, attrMaxWait.Float64(e.Wait.Seconds()))
 	}
+
 	if e.Lease != nil {
 		attributes = append(attributes, attrFence.Int64(e.Lease.Fence()))
 		if e.Lease.Degraded() {
@@ -216,35 +225,37 @@ func describe(span trace.Span, e *core.AcquireEnd) {
 	if e.HandOff {
 		attributes = append(attributes, attrHandOff.Bool(true))
 	}
+
 	var refused *core.NotAcquiredError
 	if errors.As(e.Err, &refused) && refused.Completed {
 		attributes = append(attributes, attrCompleted.Bool(true))
 	}
 	if e.Outcome == core.OutcomeError {
-		attributes = append(attributes, fail(span, e.Err))
+		attributes = append(attributes, setError(span, e.Err))
 	}
 	span.SetAttributes(attributes...)
-	if by := noted(e.HolderNote); by.IsValid() {
+
+	if by := parseNote(e.HolderNote); by.IsValid() {
 		span.AddLink(trace.Link{SpanContext: by, Attributes: []attribute.KeyValue{attrLink.String(linkHolder)}})
 	}
 }
 
-// fail sets the span's status to Error and returns its error.type.
-func fail(span trace.Span, err error) attribute.KeyValue {
-	word, description := failure(err)
+// setError sets the status of the span to Error, and returns the error.type attribute.
+func setError(span trace.Span, err error) attribute.KeyValue {
+	errorType, description := classifyError(err)
 	span.SetStatus(codes.Error, description)
-	return attrErrorType.String(word)
+	return attrErrorType.String(errorType)
 }
 
-// HoldStart implements core.Tracer.
+// HoldStart implements [core.Tracer].
 func (t *Tracer) HoldStart(e core.HoldStart) {
 	t.seriesOf(e.Backend, e.Kind, t.class(e.Key)).held.add(1)
 	if e.Degraded {
-		t.degraded(e.Backend, e.DegradedReason)
+		t.countFallbackGrant(e.Backend, e.DegradedReason)
 	}
 }
 
-// HoldEnd implements core.Tracer.
+// HoldEnd implements [core.Tracer].
 func (t *Tracer) HoldEnd(e core.HoldEnd) {
 	s := t.seriesOf(e.Backend, e.Kind, t.class(e.Key))
 	s.held.add(-1)
@@ -253,6 +264,7 @@ func (t *Tracer) HoldEnd(e core.HoldEnd) {
 		end = endLost
 		s.lost.of(e.Reason).add(1)
 	}
+
 	h, _ := e.Mark.(*hold)
 	t.holdDuration.Record(h.context(), e.Held.Seconds(), s.ended[end]...)
 	if h != nil && h.ttl > 0 {
@@ -260,22 +272,23 @@ func (t *Tracer) HoldEnd(e core.HoldEnd) {
 	}
 }
 
-// ReleaseStart implements core.Tracer.
+// ReleaseStart implements [core.Tracer].
 func (t *Tracer) ReleaseStart(ctx context.Context, e core.ReleaseStart) context.Context {
 	h, _ := e.Mark.(*hold)
 	if h == nil || !h.span.IsValid() {
 		return ctx
 	}
-	ctx, _ = t.tracer.Start(ctx, spanRelease, t.follow(h, e.Key)...)
+	ctx, _ = t.tracer.Start(ctx, spanRelease, t.followOptions(h, e.Key)...)
 	return ctx
 }
 
-// ReleaseEnd implements core.Tracer.
+// ReleaseEnd implements [core.Tracer].
 func (t *Tracer) ReleaseEnd(ctx context.Context, e core.ReleaseEnd) {
 	h, _ := e.Mark.(*hold)
 	if h == nil || !h.span.IsValid() {
-		return // ReleaseStart has made no span: the one in ctx is the caller's
+		return // ReleaseStart started no span, so the one in ctx is the caller's
 	}
+
 	span := trace.SpanFromContext(ctx)
 	defer span.End()
 	if !span.IsRecording() {
@@ -285,15 +298,15 @@ func (t *Tracer) ReleaseEnd(ctx context.Context, e core.ReleaseEnd) {
 		span.SetAttributes(attrHandOff.Bool(true))
 	}
 	if e.Err != nil {
-		span.SetAttributes(fail(span, e.Err))
+		span.SetAttributes(setError(span, e.Err))
 	}
 }
 
-// toAcquire is the same on every link; nobody writes to it.
+// toAcquire is shared by all links and is never modified.
 var toAcquire = []attribute.KeyValue{attrLink.String(linkAcquire)}
 
-// follow returns the options of a span that follows the acquire of h, linked to it.
-func (t *Tracer) follow(h *hold, key string) []trace.SpanStartOption {
+// followOptions returns the start options of a span that links to the acquire of h.
+func (t *Tracer) followOptions(h *hold, key string) []trace.SpanStartOption {
 	opts := []trace.SpanStartOption{h.followOption, trace.WithLinks(trace.Link{SpanContext: h.span, Attributes: toAcquire})}
 	if shown := t.keyOf(key); shown != "" {
 		opts = append(opts, trace.WithAttributes(attrKey.String(shown)))
@@ -301,7 +314,7 @@ func (t *Tracer) follow(h *hold, key string) []trace.SpanStartOption {
 	return opts
 }
 
-// Renewed implements core.Tracer.
+// Renewed implements [core.Tracer].
 func (t *Tracer) Renewed(e core.Renewal) {
 	h, _ := e.Mark.(*hold)
 	s := t.seriesOf(e.Backend, e.Kind, t.class(e.Key))
@@ -312,21 +325,22 @@ func (t *Tracer) Renewed(e core.Renewal) {
 		}
 		return
 	}
-	word, _ := failure(e.Err)
-	s.renewalFailures.of(word).add(1)
+
+	errorType, _ := classifyError(e.Err)
+	s.renewalFailures.of(errorType).add(1)
 	if h != nil && h.span.IsValid() {
-		t.failedRenewal(h, e)
+		t.traceFailedRenewal(h, e)
 	}
 }
 
-// failedRenewal makes the span of a renewal that is over. It is the root of a trace of its own: the request that took
-// the lock may have ended long ago.
-func (t *Tracer) failedRenewal(h *hold, e core.Renewal) {
+// traceFailedRenewal records a finished renewal as the root of a new trace, because the request
+// that took the lock may have ended long ago.
+func (t *Tracer) traceFailedRenewal(h *hold, e core.Renewal) {
 	end := time.Now()
-	opts := append(t.follow(h, e.Key), trace.WithNewRoot(), trace.WithTimestamp(end.Add(-e.Took)))
+	opts := append(t.followOptions(h, e.Key), trace.WithNewRoot(), trace.WithTimestamp(end.Add(-e.Took)))
 	_, span := t.tracer.Start(context.Background(), spanRenew, opts...)
 	if span.IsRecording() {
-		span.SetAttributes(attrTTL.Float64(e.TTL.Seconds()), attrSlack.Float64(max(0, e.Slack).Seconds()), fail(span, e.Err))
+		span.SetAttributes(attrTTL.Float64(e.TTL.Seconds()), attrSlack.Float64(max(0, e.Slack).Seconds()), setError(span, e.Err))
 	}
 	span.End(trace.WithTimestamp(end))
 }

@@ -1,5 +1,5 @@
-# Alerts on the metrics of otellock, as an OpenTelemetry exporter for Prometheus names them. Each names the process that
-# it is about (instance), and the paragraph that helps (runbook_url). Test: promtool test rules rules_test.yml
+# Alerts on the metrics of otellock, under the names of the OpenTelemetry exporter for Prometheus.
+# Each has the affected process (instance) and a runbook_url. To test: promtool test rules rules_test.yml
 groups:
   - name: latchkit
     rules:
@@ -13,7 +13,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: 'One in a hundred locks of {{ $labels.latchkit_name }} on {{ $labels.latchkit_backend }} takes over {{ $value | humanizeDuration }} in {{ $labels.instance }}'
+          summary: 'The p99 time to acquire {{ $labels.latchkit_name }} on {{ $labels.latchkit_backend }} is {{ $value | humanizeDuration }} in {{ $labels.instance }}'
           runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#waits-are-long
 
       - alert: LatchkitHoldNearTTL
@@ -45,11 +45,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the locks that {{ $labels.instance }} asks {{ $labels.latchkit_backend }} for end in an error'
+          summary: '{{ $value | humanizePercentage }} of the acquires by {{ $labels.instance }} on {{ $labels.latchkit_backend }} fail'
           runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
 
       - alert: LatchkitRenewalsFail
-        # "lost" is the next alert's.
+        # LatchkitLockLost covers the error type "lost".
         expr: sum by (job, instance, latchkit_backend, error_type) (increase(latchkit_renewal_failures_total{error_type!="lost"}[5m])) > 0
         for: 1m
         labels: {severity: warning}
@@ -68,11 +68,11 @@ groups:
         expr: sum by (job, instance, latchkit_backend, latchkit_reason) (increase(latchkit_fallback_grants_total[5m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: '{{ $labels.instance }} grants locks without {{ $labels.latchkit_backend }} ({{ $labels.latchkit_reason }}): they exclude others in one process only'
+          summary: '{{ $labels.instance }} grants locks without {{ $labels.latchkit_backend }} ({{ $labels.latchkit_reason }}): they exclude callers in that process only'
           runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
 
       - alert: LatchkitBreakerOpen
-        # Half-open counts: the backend is still on probation.
+        # Half-open counts as open, because the backend has not recovered yet.
         expr: min by (job, instance, latchkit_backend, latchkit_node) (latchkit_breaker_state{latchkit_state="closed"}) == 0
         for: 1m
         labels: {severity: critical}
@@ -81,17 +81,17 @@ groups:
           runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
 
       - alert: LatchkitBreakerFlapping
-        # From closed only: in one outage it goes from half-open to open every 2 s.
+        # Only from closed, because during one outage the breaker goes from half-open to open every 2 s.
         expr: >
           sum by (job, instance, latchkit_backend, latchkit_node)
             (increase(latchkit_breaker_transitions_total{latchkit_from="closed", latchkit_to="open"}[15m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: 'The breaker of {{ $labels.instance }} for {{ $labels.latchkit_backend }} {{ $labels.latchkit_node }} opens again and again'
+          summary: 'The breaker of {{ $labels.instance }} for {{ $labels.latchkit_backend }} {{ $labels.latchkit_node }} opens repeatedly'
           runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
 
       - alert: LatchkitClockOff
-        # Early: from 250 ms on each grant costs a second trip.
+        # This warns early. From 250 ms, each grant costs a second round trip.
         expr: max by (job, instance, latchkit_backend, latchkit_node) (abs(latchkit_clock_offset_seconds)) > 0.1
         for: 5m
         labels: {severity: warning}

@@ -3,7 +3,7 @@ rule_files: [rules.yml]
 evaluation_interval: 1m
 
 tests:
-  - name: all is well
+  - name: healthy
     interval: 1m
     input_series:
       - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",le="0.001"}', values: '0+100x60'}
@@ -39,7 +39,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_name: order}
             exp_annotations:
-              summary: 'One in a hundred locks of order on redis takes over 2.2s in a'
+              summary: 'The p99 time to acquire order on redis is 2.2s in a'
               runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#waits-are-long
 
   - name: hold near TTL
@@ -70,7 +70,7 @@ tests:
               summary: '20% of the renewals of order by a leave less than half of the TTL'
               runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#renewals-are-late
 
-  - name: Redis is away, and there is no fallback
+  - name: Redis is unavailable without a fallback
     interval: 1m
     input_series:
       - {series: 'latchkit_acquire_duration_seconds_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",latchkit_outcome="acquired"}', values: '0+100x10 1000x20'}
@@ -82,7 +82,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis}
             exp_annotations:
-              summary: '100% of the locks that a asks redis for end in an error'
+              summary: '100% of the acquires by a on redis fail'
               runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
       - {alertname: LatchkitAcquiresFail, eval_time: 30m, exp_alerts: []}
 
@@ -119,7 +119,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis, latchkit_reason: open}
             exp_annotations:
-              summary: 'a grants locks without redis (open): they exclude others in one process only'
+              summary: 'a grants locks without redis (open): they exclude callers in that process only'
               runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
       - {alertname: LatchkitFallbackActive, eval_time: 20m, exp_alerts: []}
 
@@ -153,7 +153,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_node: 'n:1'}
             exp_annotations:
-              summary: 'The breaker of a for redis n:1 opens again and again'
+              summary: 'The breaker of a for redis n:1 opens repeatedly'
               runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
 
   - name: clock off, behind as well as ahead

@@ -1,8 +1,8 @@
-// Scheduler: three processes have the same jobs. One makes the report of the night, and all have it. One at a time leads, and runs
-// what is to be done all day; the program kills it, and another takes over.
+// Command scheduler starts three workers with the same jobs. One makes the nightly report, and all
+// get the result. One is elected leader; the program kills it, and another takes over.
 //
-//	go run ./examples/scheduler                        on a Redis inside the program
-//	go run ./examples/scheduler -redis localhost:6379  on a real one
+//	go run ./examples/scheduler                        with an embedded Redis
+//	go run ./examples/scheduler -redis localhost:6379  with a real server
 package main
 
 import (
@@ -15,107 +15,110 @@ import (
 )
 
 const (
-	ttl     = 2 * time.Second        // for how long a leader that died is waited for
-	rest    = 200 * time.Millisecond // between jobs
-	enough  = 5                      // jobs of each leader
-	patient = time.Minute            // for the whole show
+	ttl           = 2 * time.Second // how long a dead leader blocks its successor
+	jobInterval   = 200 * time.Millisecond
+	jobsPerLeader = 5
+	timeout       = time.Minute // of the whole program
 )
 
 func main() {
-	demo.Child(standBy)
+	demo.Child(runWorker)
 	demo.Main(run)
 }
 
 func run(ctx context.Context, out io.Writer, redisAddr string) error {
-	ctx, cancel := context.WithTimeout(ctx, patient)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	crew, err := hire(redisAddr, "anna", "ben", "cleo")
-	defer crew.dismiss()
+
+	workers, err := startPool(redisAddr, "worker1", "worker2", "worker3")
+	defer workers.stop()
 	if err != nil {
 		return err
 	}
-	s := &show{out: out, began: time.Now(), events: crew.events, jobs: map[string]int{}}
-	return s.play(ctx, crew)
+	s := &observer{out: out, began: time.Now(), events: workers.events, jobs: map[string]int{}}
+	return s.run(ctx, workers)
 }
 
-// show is what has been seen so far.
-type show struct {
+// An observer prints the workers' events and checks the guarantees.
+type observer struct {
 	out    io.Writer
 	began  time.Time
 	events <-chan event
 
-	report int64 // of the night
-	served int   // how many have it
+	report       int64 // the ID of the nightly report
+	reportCopies int   // how many workers have it
 
-	leader string
-	since  time.Time
-	fence  int64
-	last   int64          // the last job's number
-	jobs   map[string]int // how many each has run
-	broken error          // a promise that was not kept
+	leader    string
+	since     time.Time
+	fence     int64
+	last      int64          // the last job's number
+	jobs      map[string]int // how many each has run
+	violation error          // a broken guarantee
 }
 
-// play lets all have the report of the night, one lead, kills it, and lets the next lead.
-func (s *show) play(ctx context.Context, crew *crew) error {
-	if err := s.watch(ctx, func() bool { return s.served == len(crew.workers) && s.jobs[s.leader] >= enough }); err != nil {
+// run waits for the report and a leader, kills the leader, and waits for the next one.
+func (s *observer) run(ctx context.Context, p *pool) error {
+	if err := s.readUntil(ctx, func() bool { return s.reportCopies == len(p.workers) && s.jobs[s.leader] >= jobsPerLeader }); err != nil {
 		return err
 	}
-	victim, killed := s.leader, time.Now()
-	s.say("kill -9 of %s, who leads", victim)
-	crew.kill(victim)
-	if err := s.watch(ctx, func() bool { return s.leader != victim && s.jobs[s.leader] >= enough }); err != nil {
+
+	killedLeader, killed := s.leader, time.Now()
+	s.printf("kill -9 of %s, the leader", killedLeader)
+	p.kill(killedLeader)
+	if err := s.readUntil(ctx, func() bool { return s.leader != killedLeader && s.jobs[s.leader] >= jobsPerLeader }); err != nil {
 		return err
 	}
+
 	fmt.Fprintf(s.out, "\n%s took over %.2fs after %s was killed (TTL %v); %d jobs, each run once\n",
-		s.leader, s.since.Sub(killed).Seconds(), victim, ttl, s.last)
+		s.leader, s.since.Sub(killed).Seconds(), killedLeader, ttl, s.last)
 	return nil
 }
 
-// watch takes what the workers tell until enough is seen.
-func (s *show) watch(ctx context.Context, seen func() bool) error {
-	for !seen() {
+// readUntil records events until done reports true.
+func (s *observer) readUntil(ctx context.Context, done func() bool) error {
+	for !done() {
 		select {
 		case e := <-s.events:
-			s.take(e)
+			s.record(e)
 		case <-ctx.Done():
-			return fmt.Errorf("nothing more to see: %w", ctx.Err())
+			return fmt.Errorf("waiting for the workers: %w", ctx.Err())
 		}
-		if s.broken != nil {
-			return s.broken
+		if s.violation != nil {
+			return s.violation
 		}
 	}
 	return nil
 }
 
-func (s *show) take(e event) {
-	switch e.what {
+func (s *observer) record(e event) {
+	switch e.kind {
 	case "makes", "has": // the lines of two workers may come in either order
 		if s.report != 0 && e.number != s.report {
-			s.broken = fmt.Errorf("the report of the night was made twice: %s %s %d, another %d", e.who, e.what, e.number, s.report)
+			s.violation = fmt.Errorf("the report of the night was made twice: %s %s %d, another %d", e.worker, e.kind, e.number, s.report)
 		}
 		s.report = e.number
-		if e.what == "has" {
-			s.served++
+		if e.kind == "has" {
+			s.reportCopies++
 		}
-		s.say("%s %s the report of the night", e.who, e.what)
+		s.printf("%s %s the report of the night", e.worker, e.kind)
 	case "leads":
 		if e.number <= s.fence {
-			s.broken = fmt.Errorf("%s leads with fence %d after %d", e.who, e.number, s.fence)
+			s.violation = fmt.Errorf("%s leads with fence %d after %d", e.worker, e.number, s.fence)
 		}
-		s.leader, s.since, s.fence = e.who, e.at, e.number
-		s.say("%s leads, with fence %d", e.who, e.number)
+		s.leader, s.since, s.fence = e.worker, e.at, e.number
+		s.printf("%s leads, with fence %d", e.worker, e.number)
 	case "job":
-		if e.who != s.leader || e.number <= s.last {
-			s.broken = fmt.Errorf("%s ran job %d while %s leads, after job %d", e.who, e.number, s.leader, s.last)
+		if e.worker != s.leader || e.number <= s.last {
+			s.violation = fmt.Errorf("%s ran job %d while %s leads, after job %d", e.worker, e.number, s.leader, s.last)
 		}
 		s.last = e.number
-		s.jobs[e.who]++
-		s.say("%s runs job %d", e.who, e.number)
+		s.jobs[e.worker]++
+		s.printf("%s runs job %d", e.worker, e.number)
 	default:
-		s.broken = fmt.Errorf("%s: %s", e.who, e.what)
+		s.violation = fmt.Errorf("%s: %s", e.worker, e.kind)
 	}
 }
 
-func (s *show) say(format string, args ...any) {
+func (s *observer) printf(format string, args ...any) {
 	fmt.Fprintf(s.out, "%6.2fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// standBy is a worker: it asks for the report of the night, and runs the jobs whenever it is this process's turn to lead. args are
-// the Redis, the prefix of its keys, and the night.
-func standBy(ctx context.Context, out io.Writer, args []string) error {
+// runWorker gets the nightly report, and then runs jobs whenever this process is the leader. The
+// arguments are the address of Redis, the key prefix and the date.
+func runWorker(ctx context.Context, out io.Writer, args []string) error {
 	addr, prefix, night := args[0], args[1], args[2]
 	rdb := redis.NewClient(&redis.Options{Addr: addr, DialerRetries: 1})
 	defer rdb.Close()
@@ -27,7 +27,7 @@ func standBy(ctx context.Context, out io.Writer, args []string) error {
 
 	report, err := core.Once(ctx, locks, "report:"+night, 24*time.Hour, func(context.Context) (int, error) {
 		fmt.Fprintln(out, "makes", os.Getpid())
-		return os.Getpid(), nil // who made it
+		return os.Getpid(), nil // identifies the worker that made it
 	}, core.WithWait(core.Forever))
 	if err != nil {
 		return err
@@ -42,19 +42,19 @@ func standBy(ctx context.Context, out io.Writer, args []string) error {
 	return err
 }
 
-// scheduler runs the jobs one after the other. It counts by reading a number and writing the next one, which goes wrong
-// as soon as two do it at once.
+// A scheduler runs jobs in a loop. It numbers them with a separate read and write, which gives a
+// duplicate if two schedulers run at once.
 type scheduler struct {
 	rdb  *redis.Client
 	last string // the key of that number
 	out  io.Writer
 }
 
-// run goes on until ctx ends, which it does before another can lead.
+// run returns when ctx ends, which happens before another process can become the leader.
 func (s scheduler) run(ctx context.Context) error {
 	lease, _ := core.FromContext(ctx)
 	fmt.Fprintln(s.out, "leads", lease.Fence())
-	pause := time.NewTicker(rest)
+	pause := time.NewTicker(jobInterval)
 	defer pause.Stop()
 	for {
 		last, err := s.rdb.Get(ctx, s.last).Int64()

@@ -1,13 +1,13 @@
-// Command tracing shows one request as one trace, from the HTTP server down to the commands that its lock sends to
-// Redis, and what it looks like when two requests want the same order.
+// Command tracing shows each request as one trace, from the HTTP server down to the Redis commands
+// of its lock.
 //
-//	go run ./examples/tracing                          the trees of spans, here in the terminal
-//	go run ./examples/tracing -otlp localhost:4317     the same in Jaeger, or any backend that speaks OTLP
-//	go run ./examples/tracing -redis localhost:6379    on a Redis of yours instead of one inside the program
+//	go run ./examples/tracing                          print the span trees
+//	go run ./examples/tracing -otlp localhost:4317     send them to an OTLP receiver
+//	go run ./examples/tracing -redis localhost:6379    use a real Redis
 //
-// A shop (gin) takes payments and calls one of two replicas of an order service (gRPC). Each replica locks the order
-// while it charges the card. The second payment of order 42 arrives at the other replica while the first is under way:
-// it waits, its lock.acquire shows for how long, and links to the lock.acquire that held it up.
+// A shop (gin) takes payments and calls one of two replicas of an order service (gRPC), which locks
+// the order while it charges the card. A second payment for order 42 reaches the other replica and
+// waits. Its lock.acquire span shows for how long, and links to the holder.
 package main
 
 import (
@@ -35,23 +35,26 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	return errors.Join(serve(out, spans, redisAddr), spans.finish(ctx, out))
 }
 
-// serve runs the shop and the order service for two payments. When it returns they have ended all their spans.
+// serve runs the shop and the order service for two payments. All spans have ended when it returns.
 func serve(out io.Writer, spans *telemetry, redisAddr string) error {
 	first, err := startOrders(redisAddr, spans.service("orders-1"))
 	if err != nil {
 		return err
 	}
 	defer first.stop()
+
 	second, err := startOrders(redisAddr, spans.service("orders-2"))
 	if err != nil {
 		return err
 	}
 	defer second.stop()
+
 	shop, stop, err := newShop(spans.service("shop"), first.addr, second.addr)
 	if err != nil {
 		return err
 	}
 	defer stop()
+
 	server := httptest.NewServer(shop)
 	defer server.Close()
 	return payTwice(out, server.URL, first.charging)
@@ -59,17 +62,18 @@ func serve(out io.Writer, spans *telemetry, redisAddr string) error {
 
 // payTwice sends the second payment of the same order while the first is being charged.
 func payTwice(out io.Writer, url string, charging <-chan struct{}) error {
-	answers := make(chan answer, 2)
-	pay := func() { answers <- post(url + "/orders/42/pay") }
+	results := make(chan result, 2)
+	pay := func() { results <- post(url + "/orders/42/pay") }
 	go pay()
 	select {
 	case <-charging:
-	case a := <-answers:
-		return fmt.Errorf("the first payment never got to the card: %w", a.err)
+	case a := <-results:
+		return fmt.Errorf("the first payment ended before it charged the card: %w", a.err)
 	}
+
 	go pay()
 	for range 2 {
-		a := <-answers
+		a := <-results
 		if a.err != nil {
 			return a.err
 		}
@@ -78,22 +82,22 @@ func payTwice(out io.Writer, url string, charging <-chan struct{}) error {
 	return nil
 }
 
-type answer struct {
+type result struct {
 	status, trace string
 	err           error
 }
 
-func post(url string) answer {
+func post(url string) result {
 	client := http.Client{Timeout: time.Minute}
 	defer client.CloseIdleConnections()
 	reply, err := client.Post(url, "", nil)
 	if err != nil {
-		return answer{err: err}
+		return result{err: err}
 	}
 	defer reply.Body.Close()
 	body, err := io.ReadAll(reply.Body)
 	if err == nil && reply.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", reply.Status, body)
 	}
-	return answer{status: reply.Status, trace: reply.Header.Get(traceHeader), err: err}
+	return result{status: reply.Status, trace: reply.Header.Get(traceHeader), err: err}
 }

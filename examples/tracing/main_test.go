@@ -15,21 +15,21 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-var answered = regexp.MustCompile(`200 OK   trace ([0-9a-f]{32})`)
+var paymentLine = regexp.MustCompile(`200 OK   trace ([0-9a-f]{32})`)
 
-// The terminal shows two trees; the second payment waits in its lock.acquire for the first.
-func TestTrees(t *testing.T) {
+// The second payment waits for the first in its lock.acquire.
+func TestRun_PrintsTrees(t *testing.T) {
 	var out bytes.Buffer
 	if err := demo.Run(t.Context(), &out, "", run); err != nil {
 		t.Fatal(err)
 	}
 	t.Log("\n" + out.String())
 	trees := strings.Split(out.String(), "\ntrace ")[1:]
-	if answers := answered.FindAllString(out.String(), -1); len(answers) != 2 || len(trees) != 2 {
-		t.Fatalf("%d answers, %d trees", len(answers), len(trees))
+	if payments := paymentLine.FindAllString(out.String(), -1); len(payments) != 2 || len(trees) != 2 {
+		t.Fatalf("%d payments, %d trees", len(payments), len(trees))
 	}
 	for _, tree := range trees {
-		// The shop's server, its call, the call's other end, and below that the lock and the work.
+		// The shop's server span, both ends of its gRPC call, and then the lock and the work.
 		for _, line := range []string{
 			`shop +POST /orders/:order/pay `, `shop +└─ shop.Orders/Pay `, `orders-. +└─ shop.Orders/Pay `,
 			`orders-. +├─ lock.acquire .*order:42, acquired`, `orders-. +│  .─ redis.pipeline set time`, `orders-. +├─ charge the card`, `orders-. +└─ lock.release .*of `,
@@ -40,14 +40,14 @@ func TestTrees(t *testing.T) {
 		}
 	}
 	if regexp.MustCompile(`holder \d`).MatchString(trees[0]) || !regexp.MustCompile(`holder \d`).MatchString(trees[1]) {
-		t.Error("the second payment, and it alone, should have waited for a holder")
+		t.Error("only the second payment should have waited for a holder")
 	}
 	if strings.Contains(trees[0], "held up by") || !strings.Contains(trees[1], "held up by") {
-		t.Error("the second payment, and it alone, should lead to the one that held it up")
+		t.Error("only the second payment should link to a holder")
 	}
 }
 
-func TestOTLP(t *testing.T) {
+func TestRun_OTLP(t *testing.T) {
 	receiver := otlptest.Start(t)
 	var out bytes.Buffer
 	*otlp = receiver.Addr
@@ -59,12 +59,12 @@ func TestOTLP(t *testing.T) {
 		t.Error("the spans were printed as well")
 	}
 	traces := make(map[string]bool)
-	for _, a := range answered.FindAllStringSubmatch(out.String(), -1) {
+	for _, a := range paymentLine.FindAllStringSubmatch(out.String(), -1) {
 		traces[a[1]] = true
 	}
 	acquires := receiver.Spans("lock.acquire")
 	if len(acquires) != 2 || len(traces) != 2 {
-		t.Fatalf("%d acquires, %d traces were told", len(acquires), len(traces))
+		t.Fatalf("%d acquires, %d trace IDs were printed", len(acquires), len(traces))
 	}
 	for _, a := range acquires {
 		if !traces[hex.EncodeToString(a.TraceId)] || !strings.HasPrefix(a.Service, "orders-") {

@@ -23,7 +23,7 @@ const methodPay = "/shop.Orders/Pay"
 // orders is one replica of the order service.
 type orders struct {
 	addr     string
-	charging chan struct{} // told when a payment holds its lock
+	charging chan struct{} // signaled when a payment holds its lock
 	stop     func()
 
 	tracer trace.Tracer
@@ -37,15 +37,17 @@ func startOrders(redisAddr string, tp trace.TracerProvider) (*orders, error) {
 		redisotel.WithDBStatement(false), redisotel.WithCallerEnabled(false)); err != nil {
 		return nil, err
 	}
+
 	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"), core.WithTracer(otellock.New(
 		otellock.WithTracerProvider(tp),
 		otellock.WithHolderLink(),
-		otellock.WithKeyAttribute(func(key string) string { return key }), // an order's number is nobody's secret here
+		otellock.WithKeyAttribute(func(key string) string { return key }), // order numbers are not secret here
 		otellock.WithName(regexp.MustCompile(`^order\b`).FindString),
 	)))
 	if err != nil {
 		return nil, err
 	}
+
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
@@ -57,9 +59,10 @@ func startOrders(redisAddr string, tp trace.TracerProvider) (*orders, error) {
 			grpclock.Named("order", grpclock.Field("value")),
 			grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(10*time.Second)))),
 	)
+
 	o := &orders{addr: listener.Addr().String(), charging: make(chan struct{}, 1), tracer: tp.Tracer("orders")}
 	rpc.Register(server, methodPay, o.pay)
-	go func() { _ = server.Serve(listener) }() // it ends with the server
+	go func() { _ = server.Serve(listener) }() // returns when the server stops
 	o.stop = func() {
 		server.GracefulStop()
 		_ = locks.Close(context.Background()) // GracefulStop has waited for all holders
@@ -76,8 +79,9 @@ func (o *orders) pay(ctx context.Context, order string) (string, error) {
 	case o.charging <- struct{}{}:
 	default:
 	}
+
 	select {
-	case <-time.After(250 * time.Millisecond): // the card company takes its time
+	case <-time.After(250 * time.Millisecond): // the payment provider
 	case <-ctx.Done():
 		return "", context.Cause(ctx)
 	}

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// traceHeader tells the caller under which id to look for its request.
+// traceHeader returns the trace ID to the client.
 const traceHeader = "Trace-Id"
 
 // newShop returns the shop's HTTP server. Its payments go to the replicas of the order service in turn.
@@ -40,9 +40,9 @@ func newShop(tp trace.TracerProvider, replicas ...string) (http.Handler, func(),
 	gin.SetMode(gin.ReleaseMode)
 	router := gin.New()
 	router.Use(nameSpan)
-	var turn atomic.Uint32
+	var requests atomic.Uint32
 	router.POST("/orders/:order/pay", func(c *gin.Context) {
-		replica := orders[(int(turn.Add(1))-1)%len(orders)]
+		replica := orders[(int(requests.Add(1))-1)%len(orders)]
 		receipt, err := rpc.Call(c.Request.Context(), replica, methodPay, c.Param("order"))
 		if err != nil {
 			c.String(http.StatusBadGateway, err.Error())
@@ -55,7 +55,7 @@ func newShop(tp trace.TracerProvider, replicas ...string) (http.Handler, func(),
 	return handler, stop, nil
 }
 
-// nameSpan gives the server's span the name of its route, which otelhttp in front of the router does not know.
+// nameSpan names the server span after its route, which otelhttp cannot know outside the router.
 func nameSpan(c *gin.Context) {
 	span := trace.SpanFromContext(c.Request.Context())
 	span.SetName(c.Request.Method + " " + c.FullPath())

@@ -14,17 +14,18 @@ import (
 
 const serviceName = attribute.Key("service.name")
 
-// telemetry gives each service a provider of its own, as if it were a process of its own. All send to one place.
+// telemetry gives each service its own provider, as separate processes would have. They share one
+// exporter.
 type telemetry struct {
 	exporter  sdktrace.SpanExporter
-	kept      *memory // nil when the spans go elsewhere
+	stored    *memoryExporter // nil when the spans go elsewhere
 	providers []*sdktrace.TracerProvider
 }
 
 func newTelemetry(ctx context.Context, otlp string) (*telemetry, error) {
 	if otlp == "" {
-		kept := new(memory)
-		return &telemetry{exporter: kept, kept: kept}, nil
+		stored := new(memoryExporter)
+		return &telemetry{exporter: stored, stored: stored}, nil
 	}
 	exporter, err := otlptracegrpc.New(ctx, otlptracegrpc.WithEndpoint(otlp), otlptracegrpc.WithInsecure())
 	return &telemetry{exporter: exporter}, err
@@ -33,40 +34,40 @@ func newTelemetry(ctx context.Context, otlp string) (*telemetry, error) {
 func (t *telemetry) service(name string) *sdktrace.TracerProvider {
 	tp := sdktrace.NewTracerProvider(
 		sdktrace.WithResource(resource.NewSchemaless(serviceName.String(name))),
-		sdktrace.WithBatcher(shared{t.exporter}))
+		sdktrace.WithBatcher(sharedExporter{t.exporter}))
 	t.providers = append(t.providers, tp)
 	return tp
 }
 
-// finish sends what is left, and prints the traces if they went nowhere else.
+// finish flushes the spans, and prints them unless they were sent by OTLP.
 func (t *telemetry) finish(ctx context.Context, out io.Writer) error {
 	var errs []error
 	for _, tp := range t.providers {
 		errs = append(errs, tp.Shutdown(ctx))
 	}
 	errs = append(errs, t.exporter.Shutdown(ctx))
-	if t.kept != nil {
-		printTraces(out, t.kept.spans)
+	if t.stored != nil {
+		printTraces(out, t.stored.spans)
 	}
 	return errors.Join(errs...)
 }
 
-// shared is an exporter that outlives the provider that uses it.
-type shared struct{ sdktrace.SpanExporter }
+// A sharedExporter ignores the Shutdown of a single provider.
+type sharedExporter struct{ sdktrace.SpanExporter }
 
-func (shared) Shutdown(context.Context) error { return nil }
+func (sharedExporter) Shutdown(context.Context) error { return nil }
 
-// memory keeps spans.
-type memory struct {
+// A memoryExporter stores spans.
+type memoryExporter struct {
 	mu    sync.Mutex
 	spans []sdktrace.ReadOnlySpan
 }
 
-func (m *memory) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan) error {
+func (m *memoryExporter) ExportSpans(_ context.Context, spans []sdktrace.ReadOnlySpan) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.spans = append(m.spans, spans...)
 	return nil
 }
 
-func (*memory) Shutdown(context.Context) error { return nil }
+func (*memoryExporter) Shutdown(context.Context) error { return nil }

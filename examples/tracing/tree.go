@@ -11,8 +11,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// printTraces prints every trace as a tree of spans, the earliest first. Traces of a single span that nobody's request
-// caused (a connection to Redis, say) are left out.
+// printTraces prints each trace as a tree of spans, the earliest first. It leaves out traces
+// without a request, such as that of a new Redis connection.
 func printTraces(out io.Writer, spans []sdktrace.ReadOnlySpan) {
 	slices.SortFunc(spans, func(a, b sdktrace.ReadOnlySpan) int { return a.StartTime().Compare(b.StartTime()) })
 	children := make(map[trace.SpanID][]sdktrace.ReadOnlySpan)
@@ -28,7 +28,7 @@ func printTraces(out io.Writer, spans []sdktrace.ReadOnlySpan) {
 	}
 }
 
-// printTree prints s behind stem, and its children behind indent.
+// printTree prints s after stem, and its children after indent.
 func printTree(out io.Writer, children map[trace.SpanID][]sdktrace.ReadOnlySpan, s sdktrace.ReadOnlySpan, stem, indent string) {
 	took := s.EndTime().Sub(s.StartTime()).Round(10 * time.Microsecond)
 	service, _ := s.Resource().Set().Value(serviceName)
@@ -43,7 +43,7 @@ func printTree(out io.Writer, children map[trace.SpanID][]sdktrace.ReadOnlySpan,
 	}
 }
 
-// notes returns what a lock's span tells, in short.
+// notes summarizes the attributes and links of a lock span.
 func notes(s sdktrace.ReadOnlySpan) string {
 	var notes []string
 	for _, a := range s.Attributes() {

@@ -15,7 +15,8 @@ import (
 	tracenoop "go.opentelemetry.io/otel/trace/noop"
 )
 
-// The promise is 3 allocations and 1 µs an acquire and release with providers that do nothing, and 8 µs with the SDK.
+// The budget for an acquire and release is 3 allocations and 1 µs with no-op providers, and 8 µs
+// with the SDK.
 func BenchmarkNoop(b *testing.B) {
 	benchmark(b, tracenoop.NewTracerProvider(), metricnoop.NewMeterProvider())
 }
@@ -26,13 +27,13 @@ func BenchmarkRecording(b *testing.B) {
 	benchmark(b, tp, mp)
 }
 
-func TestAllocationsWithoutSDK(t *testing.T) {
+func TestTracer_AllocationsWithoutSDK(t *testing.T) {
 	tracer := New(WithTracerProvider(tracenoop.NewTracerProvider()), WithMeterProvider(metricnoop.NewMeterProvider()))
 	parent := trace.ContextWithSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1}, TraceFlags: trace.FlagsSampled,
 	}))
 	for name, ctx := range map[string]context.Context{"alone": context.Background(), "in a trace": parent} {
-		if n := testing.AllocsPerRun(1000, func() { once(tracer, ctx, nil) }); n > 3 {
+		if n := testing.AllocsPerRun(1000, func() { acquireAndRelease(tracer, ctx, nil) }); n > 3 {
 			t.Errorf("%s: %v allocations an acquire and release", name, n)
 		}
 	}
@@ -50,15 +51,15 @@ func benchmark(b *testing.B, tp trace.TracerProvider, mp metric.MeterProvider) {
 	}
 	defer lease.Release(b.Context())
 	tracer := New(WithTracerProvider(tp), WithMeterProvider(mp))
-	once(tracer, context.Background(), lease)
+	acquireAndRelease(tracer, context.Background(), lease)
 	b.ReportAllocs()
 	for b.Loop() {
-		once(tracer, context.Background(), lease)
+		acquireAndRelease(tracer, context.Background(), lease)
 	}
 }
 
-// once is an acquire and release, each in one trip, as the engine tells it.
-func once(t core.Tracer, ctx context.Context, lease *core.Lease) {
+// acquireAndRelease sends the Tracer the events of an uncontended lock.
+func acquireAndRelease(t core.Tracer, ctx context.Context, lease *core.Lease) {
 	start := order("order:42")
 	start.Wait = 0
 	held := core.HoldStart{Backend: start.Backend, Key: start.Key}
@@ -72,7 +73,7 @@ func once(t core.Tracer, ctx context.Context, lease *core.Lease) {
 	t.HoldEnd(core.HoldEnd{HoldStart: held, Mark: mark, Held: time.Millisecond, Cause: core.ErrReleased})
 }
 
-// discard takes spans as a batching exporter does, and drops them.
+// discard is a span processor that drops all spans.
 type discard struct{}
 
 func (discard) OnStart(context.Context, sdktrace.ReadWriteSpan) {}

@@ -17,11 +17,12 @@ import (
 	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 )
 
-// These tests keep docs/observability true: every query is valid and asks for a metric and attributes that there are.
+// These tests check docs/observability: every query is valid, and uses only metrics and attributes
+// that are exported.
 
 const docs = "../../docs/observability"
 
-func TestPrometheusRules(t *testing.T) {
+func TestRules_Promtool(t *testing.T) {
 	promtool(t, "check", "rules", filepath.Join(docs, "rules.yml"))
 	promtool(t, "test", "rules", filepath.Join(docs, "rules_test.yml"))
 }
@@ -66,7 +67,7 @@ func read(t *testing.T, name string) string {
 	return string(text)
 }
 
-func TestDashboardQueriesAreValid(t *testing.T) {
+func TestDashboard_QueriesAreValid(t *testing.T) {
 	rules := "groups:\n- name: dashboard\n  rules:\n"
 	n := 0
 	for _, p := range readDashboard(t).Panels {
@@ -86,7 +87,7 @@ func TestDashboardQueriesAreValid(t *testing.T) {
 	promtool(t, "check", "rules", file)
 }
 
-func TestPanelsAndAlertsAreExplained(t *testing.T) {
+func TestREADME_ExplainsPanelsAndAlerts(t *testing.T) {
 	page := read(t, "README.md")
 	for _, p := range readDashboard(t).Panels {
 		want := "**" + p.Title + ".**"
@@ -109,7 +110,7 @@ func TestPanelsAndAlertsAreExplained(t *testing.T) {
 	}
 }
 
-func TestQueriesAskForWhatThereIs(t *testing.T) {
+func TestQueries_UseExportedMetrics(t *testing.T) {
 	metrics, labels := exported(t)
 	queries := read(t, "rules.yml")
 	d := readDashboard(t)
@@ -140,10 +141,10 @@ func TestQueriesAskForWhatThereIs(t *testing.T) {
 	}
 }
 
-// exported returns the metrics and attributes of a Tracer that has seen everything, under the names that the
-// OpenTelemetry exporter for Prometheus gives them.
+// exported returns all metrics and attributes of a Tracer, under the names that the Prometheus
+// exporter gives them.
 func exported(t *testing.T) (metrics, labels map[string]bool) {
-	l := newLab(t)
+	l := newFixture(t)
 	p := begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{})
 	l.Renewed(core.Renewal{Backend: "redis", Mark: p.mark, TTL: time.Second, Slack: time.Second})
 	l.Breaker(core.BreakerEvent{Backend: "redis", To: "closed"})

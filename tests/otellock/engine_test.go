@@ -19,9 +19,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// These tests run the engine itself, over the Backend of this process; those in which time passes, on a simulated clock.
+// These tests run the engine on the in-memory backend, with a simulated clock where time matters.
 
-func (l *lab) locks(b core.Backend, opts ...core.Option) *core.Locks {
+func (l *fixture) locks(b core.Backend, opts ...core.Option) *core.Locks {
 	l.t.Helper()
 	locks, err := core.New(b, append([]core.Option{core.WithTracer(l.Tracer)}, opts...)...)
 	if err != nil {
@@ -35,8 +35,8 @@ func (l *lab) locks(b core.Backend, opts ...core.Option) *core.Locks {
 	return locks
 }
 
-// quiet fails unless nothing is held and nobody waits any more.
-func (l *lab) quiet() {
+// wantIdle fails the test if a lock is held or awaited.
+func (l *fixture) wantIdle() {
 	l.t.Helper()
 	for _, name := range []string{"latchkit.held", "latchkit.waiting"} {
 		if n, _ := l.sum(name); n != 0 {
@@ -63,8 +63,8 @@ func mustAcquire(t *testing.T, locks core.Locker, ctx context.Context, key strin
 	return lease
 }
 
-// waiter starts an Acquire that waits for ever, and returns once it does.
-func (l *lab) waiter(locks core.Locker, ctx context.Context, key string) <-chan error {
+// waiter starts an Acquire without a timeout, and returns when it is waiting.
+func (l *fixture) waiter(locks core.Locker, ctx context.Context, key string) <-chan error {
 	l.t.Helper()
 	done := make(chan error, 1)
 	go func() {
@@ -74,8 +74,8 @@ func (l *lab) waiter(locks core.Locker, ctx context.Context, key string) <-chan 
 	return done
 }
 
-func TestEngineOneLock(t *testing.T) {
-	l := newLab(t)
+func TestEngine_OneLock(t *testing.T) {
+	l := newFixture(t)
 	locks := l.locks(core.Local())
 	ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
 	lease := mustAcquire(t, locks, ctx, "order:42")
@@ -90,22 +90,22 @@ func TestEngineOneLock(t *testing.T) {
 	acquire := l.span("lock.acquire")
 	for _, name := range []string{"lock.acquire", "lock.release", "work"} {
 		if s := l.span(name); s.Parent().SpanID() != request.SpanContext().SpanID() {
-			t.Errorf("%s is no child of the request", name)
+			t.Errorf("%s is not a child of the request", name)
 		}
 	}
-	has(t, acquire, attrBackend.String("local"), attrOutcome.String("acquired"),
+	wantAttributes(t, acquire, attrBackend.String("local"), attrOutcome.String("acquired"),
 		attrFence.Int64(lease.Fence()), attrTTL.Float64(30))
-	hasNot(t, acquire, attrAttempts, attrFair, attrMaxWait, attrDegraded)
-	linked(t, l.span("lock.release"), linkAcquire, acquire.SpanContext())
+	wantNoAttributes(t, acquire, attrAttempts, attrFair, attrMaxWait, attrDegraded)
+	wantLink(t, l.span("lock.release"), linkAcquire, acquire.SpanContext())
 	if n, _ := l.records("latchkit.hold.duration", attrEnd.String("released")); n != 1 {
 		t.Errorf("%d holds", n)
 	}
-	l.quiet()
+	l.wantIdle()
 }
 
-func TestEngineContended(t *testing.T) {
+func TestEngine_Contended(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t, WithHolderLink())
+		l := newFixture(t, WithHolderLink())
 		locks := l.locks(core.Local())
 		ctx := context.Background()
 		lease := mustAcquire(t, locks, ctx, "k")
@@ -126,12 +126,12 @@ func TestEngineContended(t *testing.T) {
 
 		outcomes := []core.Outcome{core.OutcomeAcquired, core.OutcomeContended, core.OutcomeTimeout, core.OutcomeCanceled}
 		for i, s := range l.named("lock.acquire") {
-			has(t, s, attrOutcome.String(string(outcomes[i])))
+			wantAttributes(t, s, attrOutcome.String(string(outcomes[i])))
 			if s.Status().Code != codes.Unset {
 				t.Errorf("%s: status %v", outcomes[i], s.Status())
 			}
 			if i > 0 {
-				linked(t, s, linkHolder, by)
+				wantLink(t, s, linkHolder, by)
 			}
 		}
 		if n, _ := l.sum("latchkit.contentions"); n != 3 {
@@ -141,12 +141,12 @@ func TestEngineContended(t *testing.T) {
 			t.Errorf("waited %v s", waited)
 		}
 		lease.Release(ctx)
-		l.quiet()
+		l.wantIdle()
 	})
 }
 
-func TestEngineWaitThatIsServed(t *testing.T) {
-	l := newLab(t)
+func TestEngine_SuccessfulWait(t *testing.T) {
+	l := newFixture(t)
 	locks := l.locks(core.Local())
 	ctx := context.Background()
 	lease := mustAcquire(t, locks, ctx, "k")
@@ -157,8 +157,8 @@ func TestEngineWaitThatIsServed(t *testing.T) {
 	}
 
 	s := l.named("lock.acquire")[1]
-	has(t, s, attrOutcome.String("acquired"))
-	hasNot(t, s, attrMaxWait)
+	wantAttributes(t, s, attrOutcome.String("acquired"))
+	wantNoAttributes(t, s, attrMaxWait)
 	waited, _ := value(s, attrWaited)
 	gate, _ := value(s, attrWaitedGate)
 	holder, _ := value(s, attrWaitedHolder)
@@ -171,15 +171,15 @@ func TestEngineWaitThatIsServed(t *testing.T) {
 	if n, _ := l.sum("latchkit.contentions"); n != 1 {
 		t.Errorf("%d contentions", n)
 	}
-	l.quiet()
+	l.wantIdle()
 }
 
-func TestEngineReentry(t *testing.T) {
-	l := newLab(t)
+func TestEngine_Reentrancy(t *testing.T) {
+	l := newFixture(t)
 	locks := l.locks(core.Local())
 	outer := mustAcquire(t, locks, context.Background(), "k")
 	inner := mustAcquire(t, locks, outer.Context(), "k")
-	has(t, l.named("lock.acquire")[1], attrReentry.Bool(true), attrFence.Int64(outer.Fence()))
+	wantAttributes(t, l.named("lock.acquire")[1], attrReentry.Bool(true), attrFence.Int64(outer.Fence()))
 	if n, _ := l.sum("latchkit.held"); n != 1 {
 		t.Errorf("held %d by one caller", n)
 	}
@@ -188,33 +188,31 @@ func TestEngineReentry(t *testing.T) {
 	if n := len(l.named("lock.release")); n != 1 {
 		t.Errorf("%d releases", n)
 	}
-	l.quiet()
+	l.wantIdle()
 }
 
-// T3.
-func TestEnginePanicAndDoubleRelease(t *testing.T) {
-	l := newLab(t)
+func TestEngine_PanicAndDoubleRelease(t *testing.T) {
+	l := newFixture(t)
 	locks := l.locks(core.Local())
 	func() {
 		defer func() { recover() }()
 		core.Do(context.Background(), locks, "k", func(context.Context) error { panic("boom") })
 	}()
-	l.quiet()
+	l.wantIdle()
 	lease := mustAcquire(t, locks, context.Background(), "k")
 	lease.Release(context.Background())
 	if err := lease.Release(context.Background()); !errors.Is(err, core.ErrNotHeld) {
 		t.Error(err)
 	}
-	l.quiet()
+	l.wantIdle()
 	if n, _ := l.records("latchkit.hold.duration"); n != 2 {
 		t.Errorf("%d holds", n)
 	}
 }
 
-// T5.
-func TestEngineLoss(t *testing.T) {
+func TestEngine_Loss(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
+		l := newFixture(t)
 		locks := l.locks(core.Local())
 		lease := mustAcquire(t, locks, context.Background(), "k", core.WithTTL(200*time.Millisecond), core.WithoutRenewal())
 		<-lease.Context().Done()
@@ -232,40 +230,40 @@ func TestEngineLoss(t *testing.T) {
 		}
 		<-forced.Context().Done()
 		eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("forced")); return n == 1 })
-		l.quiet()
+		l.wantIdle()
 	})
 }
 
-// trips is a Backend with something before each of its trips.
-type trips struct {
+// A hookedBackend calls a function before each backend call.
+type hookedBackend struct {
 	core.Backend
 	before func(ctx context.Context, h driver.Hold) error
 }
 
-func (b trips) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (b hookedBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	if err := b.before(ctx, h); err != nil {
 		return driver.Grant{}, err
 	}
 	return b.Backend.Acquire(ctx, h)
 }
 
-func (b trips) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (b hookedBackend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	if err := b.before(ctx, h); err != nil {
 		return driver.Grant{}, err
 	}
 	return b.Backend.Extend(ctx, h)
 }
 
-func (b trips) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (b hookedBackend) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	if err := b.before(ctx, h); err != nil {
 		return false, err
 	}
 	return b.Backend.Release(ctx, h, after)
 }
 
-// faulty is a Backend that cannot be reached while down.
+// faulty returns a backend that is unavailable while down is set.
 func faulty(down *atomic.Bool) core.Backend {
-	return trips{core.Local(), func(_ context.Context, h driver.Hold) error {
+	return hookedBackend{core.Local(), func(_ context.Context, h driver.Hold) error {
 		if down.Load() {
 			return fmt.Errorf("%w: owner %s of %q", driver.ErrUnsent, h.Owner, h.Key)
 		}
@@ -273,9 +271,9 @@ func faulty(down *atomic.Bool) core.Backend {
 	}}
 }
 
-func TestEngineOutage(t *testing.T) {
+func TestEngine_Outage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
+		l := newFixture(t)
 		var down atomic.Bool
 		locks := l.locks(faulty(&down))
 		ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
@@ -288,7 +286,7 @@ func TestEngineOutage(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := l.named("lock.acquire")[1]
-		has(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
+		wantAttributes(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
 		if s.Status().Code != codes.Error || s.Status().Description != core.ErrUnavailable.Error() {
 			t.Errorf("status %v", s.Status())
 		}
@@ -301,7 +299,7 @@ func TestEngineOutage(t *testing.T) {
 			t.Errorf("%d failures, %d spans", n, len(renewals))
 		}
 		for _, r := range renewals {
-			linked(t, r, linkAcquire, first)
+			wantLink(t, r, linkAcquire, first)
 			if r.Parent().IsValid() || r.Status().Code != codes.Error {
 				t.Errorf("parent %v, status %v", r.Parent(), r.Status())
 			}
@@ -309,17 +307,18 @@ func TestEngineOutage(t *testing.T) {
 		down.Store(false)
 		lease.Release(ctx)
 		request.End()
-		l.quiet()
+		l.wantIdle()
 	})
 }
 
-// A renewal that comes back after the end of its lease is told after the loss, and as one of a lease that is lost.
-func TestEngineRenewalOutlastsTheLease(t *testing.T) {
+// A renewal that returns after the lease has expired is reported after the loss, as a failure of
+// type lost.
+func TestEngine_RenewalOutlastsTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
+		l := newFixture(t)
 		var hangs atomic.Bool
 		back := make(chan struct{})
-		locks := l.locks(trips{core.Local(), func(context.Context, driver.Hold) error {
+		locks := l.locks(hookedBackend{core.Local(), func(context.Context, driver.Hold) error {
 			if hangs.Load() {
 				<-back
 			}
@@ -330,20 +329,20 @@ func TestEngineRenewalOutlastsTheLease(t *testing.T) {
 		<-lease.Context().Done()
 		close(back)
 		synctest.Wait()
-		has(t, l.span("lock.renew"), attrErrorType.String("lost"))
+		wantAttributes(t, l.span("lock.renew"), attrErrorType.String("lost"))
 		failures, _ := l.sum("latchkit.renewal.failures", attrErrorType.String("lost"))
 		losses, _ := l.sum("latchkit.lost", attrReason.String("unavailable"))
 		if failures != 1 || losses != 1 {
 			t.Errorf("%d failures and %d losses, want one of each", failures, losses)
 		}
-		l.quiet()
+		l.wantIdle()
 	})
 }
 
-// Who waits while the backend is away has met nobody, and his deadline does not make it a matter of slow holders.
-func TestEngineWaitsInAnOutage(t *testing.T) {
+// Waiting during an outage is not contention, even if the wait ends by its deadline.
+func TestEngine_WaitDuringOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
+		l := newFixture(t)
 		var down atomic.Bool
 		down.Store(true)
 		locks := l.locks(faulty(&down))
@@ -355,19 +354,19 @@ func TestEngineWaitsInAnOutage(t *testing.T) {
 			}
 		}
 		for _, s := range l.named("lock.acquire") {
-			has(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
+			wantAttributes(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
 		}
 		if n, _ := l.sum("latchkit.contentions"); n != 0 {
 			t.Errorf("%d contentions", n)
 		}
-		l.quiet()
+		l.wantIdle()
 	})
 }
 
-// One breaker opens once, however many engines hear of it.
-func TestEnginesOverOneFallback(t *testing.T) {
+// A transition is counted once, however many engines report it.
+func TestEngine_SharedFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
+		l := newFixture(t)
 		var down atomic.Bool
 		backend := fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler)))
 		first, second := l.locks(backend), l.locks(backend)
@@ -381,16 +380,16 @@ func TestEnginesOverOneFallback(t *testing.T) {
 		})
 		eventually(t, "both to hear of it", func() bool { return second.Breakers()[0].State == "open" })
 		down.Store(false)
-		eventually(t, "the breaker to close, which the Tracer is told after that", func() bool { return second.Breakers()[0].State == "closed" })
+		eventually(t, "the breaker to close", func() bool { return second.Breakers()[0].State == "closed" })
 		if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String("closed"), attrTo.String("open")); n != 1 {
 			t.Errorf("%d transitions", n)
 		}
 	})
 }
 
-func TestEngineFallback(t *testing.T) {
+func TestEngine_Fallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := newLab(t)
+		l := newFixture(t)
 		var down atomic.Bool
 		locks := l.locks(fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler))))
 		mustAcquire(t, locks, context.Background(), "before").Release(context.Background())
@@ -403,9 +402,9 @@ func TestEngineFallback(t *testing.T) {
 		})
 		all := l.named("lock.acquire")
 		s := all[len(all)-1]
-		has(t, s, attrOutcome.String("acquired"), attrDegraded.Bool(true), attrFence.Int64(0))
+		wantAttributes(t, s, attrOutcome.String("acquired"), attrDegraded.Bool(true), attrFence.Int64(0))
 		if s.Status().Code != codes.Unset {
-			t.Errorf("status %v: a fallback is no error", s.Status())
+			t.Errorf("status %v: a fallback is not an error", s.Status())
 		}
 		if n, _ := l.sum("latchkit.fallback.grants", attrBackend.String("local"), attrReason.String("open")); n != 1 {
 			t.Errorf("%d grants", n)
@@ -415,16 +414,17 @@ func TestEngineFallback(t *testing.T) {
 			t.Errorf("%d transitions", n)
 		}
 		lease.Release(context.Background())
-		l.quiet()
+		l.wantIdle()
 	})
 }
 
-// The context with the acquire's span reaches the backend, so that its commands are children of the acquire.
-func TestEngineTripsRunUnderTheSpan(t *testing.T) {
-	l := newLab(t)
+// The backend gets the context of the acquire span, so that its commands become children of that
+// span.
+func TestEngine_BackendCallsCarryTheSpan(t *testing.T) {
+	l := newFixture(t)
 	var mu sync.Mutex
 	under := map[trace.SpanID]bool{}
-	b := trips{core.Local(), func(ctx context.Context, _ driver.Hold) error {
+	b := hookedBackend{core.Local(), func(ctx context.Context, _ driver.Hold) error {
 		mu.Lock()
 		defer mu.Unlock()
 		under[trace.SpanContextFromContext(ctx).SpanID()] = true
@@ -434,14 +434,14 @@ func TestEngineTripsRunUnderTheSpan(t *testing.T) {
 	lease.Release(context.Background())
 	for _, name := range []string{"lock.acquire", "lock.release"} {
 		if !under[l.span(name).SpanContext().SpanID()] {
-			t.Errorf("no trip under %s", name)
+			t.Errorf("no backend call under %s", name)
 		}
 	}
 }
 
-// Who is given what came of the work is no run, and has met nobody.
-func TestReplaysAreTold(t *testing.T) {
-	l := newLab(t)
+// A replayed result counts neither as an acquired lock nor as contention.
+func TestEngine_ReplayedOutcome(t *testing.T) {
+	l := newFixture(t)
 	locks := l.locks(core.Local())
 	for range 3 {
 		if _, err := core.Once(context.Background(), locks, "report", time.Hour, func(context.Context) (int, error) { return 42, nil }); err != nil {
@@ -453,15 +453,15 @@ func TestReplaysAreTold(t *testing.T) {
 			t.Errorf("%d %s, want %d", n, outcome, want)
 		}
 	}
-	has(t, l.named("lock.acquire")[2], attrOutcome.String("replayed"), attrCompleted.Bool(true))
+	wantAttributes(t, l.named("lock.acquire")[2], attrOutcome.String("replayed"), attrCompleted.Bool(true))
 	if n, _ := l.sum("latchkit.contentions"); n != 0 {
 		t.Errorf("%d contentions", n)
 	}
-	l.quiet()
+	l.wantIdle()
 }
 
-func TestEngineUnderLoad(t *testing.T) {
-	l := newLab(t, WithHolderLink())
+func TestEngine_UnderLoad(t *testing.T) {
+	l := newFixture(t, WithHolderLink())
 	locks := l.locks(core.Local())
 	var all sync.WaitGroup
 	for g := range 16 {
@@ -483,5 +483,5 @@ func TestEngineUnderLoad(t *testing.T) {
 	if n := len(l.named("lock.release")); n != int(acquired) {
 		t.Errorf("%d releases of %d acquired", n, acquired)
 	}
-	l.quiet()
+	l.wantIdle()
 }

@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 )
 
-// The Tracer uses the providers that the program has installed in package otel; most programs need no option.
+// By default the Tracer uses the global providers of package otel.
 func ExampleNew() {
 	locks, err := core.New(core.Local(), core.WithTracer(otellock.New()))
 	if err != nil {
@@ -32,7 +32,7 @@ func ExampleNew() {
 	// <nil>
 }
 
-// Spans with the key, hashed or cut where it is personal, and with the team they belong to.
+// Show the key and the team on spans. Hash or shorten a key that is personal data.
 func ExampleWithKeyAttribute() {
 	spans := tracetest.NewSpanRecorder()
 	tracer := otellock.New(
@@ -44,7 +44,7 @@ func ExampleWithKeyAttribute() {
 	defer locks.Close(context.Background())
 
 	lease, _ := locks.Acquire(context.Background(), "order:42")
-	locks.Acquire(context.Background(), "order:42") // somebody else, in vain
+	locks.Acquire(context.Background(), "order:42") // refused
 	lease.Release(context.Background())
 
 	for _, s := range spans.Ended() {
@@ -60,7 +60,7 @@ func ExampleWithKeyAttribute() {
 	// lock.release order:42 shop
 }
 
-// Metrics by the kind of thing that is locked: one series for all orders, one for all users.
+// One series for all orders and one for all users.
 func ExampleWithName() {
 	reader := sdkmetric.NewManualReader()
 	tracer := otellock.New(
@@ -89,7 +89,7 @@ func ExampleWithName() {
 	// latchkit.held order 3
 }
 
-// A lock that is taken a thousand times a second may have metrics alone.
+// Drop the spans of a very frequent lock, and keep its metrics.
 func ExampleWithFilter() {
 	spans := tracetest.NewSpanRecorder()
 	tracer := otellock.New(
@@ -108,11 +108,11 @@ func ExampleWithFilter() {
 	// Output: 2 spans
 }
 
-// With WithHolderLink a request that was kept out links to the one that held it up, also in another process.
+// A request that finds the lock held links to the holder, also across processes.
 func ExampleWithHolderLink() {
 	spans := tracetest.NewSpanRecorder()
 	provider := otellock.WithTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans)))
-	backend := core.Local() // one store, two engines: as two processes over one Redis
+	backend := core.Local() // two engines on one backend, like two processes on one Redis
 	here, _ := core.New(backend, core.WithTracer(otellock.New(provider, otellock.WithHolderLink())))
 	there, _ := core.New(backend, core.WithTracer(otellock.New(provider, otellock.WithHolderLink())))
 	defer here.Close(context.Background())

@@ -17,8 +17,8 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-// lab is a Tracer whose spans and metrics a test can read.
-type lab struct {
+// A fixture is a Tracer whose spans and metrics a test can read.
+type fixture struct {
 	*Tracer
 	t      *testing.T
 	spans  *tracetest.SpanRecorder
@@ -27,16 +27,16 @@ type lab struct {
 	mp     *sdkmetric.MeterProvider
 }
 
-func newLab(t *testing.T, opts ...Option) *lab {
-	l := &lab{t: t, spans: tracetest.NewSpanRecorder(), reader: sdkmetric.NewManualReader()}
+func newFixture(t *testing.T, opts ...Option) *fixture {
+	l := &fixture{t: t, spans: tracetest.NewSpanRecorder(), reader: sdkmetric.NewManualReader()}
 	l.tp = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(l.spans))
 	l.mp = sdkmetric.NewMeterProvider(sdkmetric.WithReader(l.reader))
 	l.Tracer = New(append([]Option{WithTracerProvider(l.tp), WithMeterProvider(l.mp)}, opts...)...)
 	return l
 }
 
-// pass is one pass of a lock through the Tracer, told in the order in which the engine tells it.
-type pass struct {
+// An eventSequence sends a Tracer the events of one lock, in the order of the engine.
+type eventSequence struct {
 	tracer core.Tracer
 	start  core.AcquireStart
 	ctx    context.Context
@@ -44,17 +44,17 @@ type pass struct {
 	held   core.HoldStart
 }
 
-func begin(t core.Tracer, ctx context.Context, start core.AcquireStart) *pass {
-	return &pass{tracer: t, start: start, ctx: t.AcquireStart(ctx, start)}
+func begin(t core.Tracer, ctx context.Context, start core.AcquireStart) *eventSequence {
+	return &eventSequence{tracer: t, start: start, ctx: t.AcquireStart(ctx, start)}
 }
 
-func (p *pass) wait() *pass {
+func (p *eventSequence) wait() *eventSequence {
 	p.tracer.WaitStart(p.ctx, p.start.Key)
 	p.tracer.WaitEnd(p.ctx, p.start.Key)
 	return p
 }
 
-func (p *pass) acquired(e core.AcquireEnd) *pass {
+func (p *eventSequence) acquired(e core.AcquireEnd) *eventSequence {
 	e.AcquireStart, e.Outcome = p.start, core.OutcomeAcquired
 	p.held.Backend, p.held.Key, p.held.Kind = p.start.Backend, p.start.Key, p.start.Kind
 	p.tracer.HoldStart(p.held)
@@ -62,29 +62,29 @@ func (p *pass) acquired(e core.AcquireEnd) *pass {
 	return p
 }
 
-func (p *pass) failed(e core.AcquireEnd) {
+func (p *eventSequence) failed(e core.AcquireEnd) {
 	e.AcquireStart = p.start
 	p.tracer.AcquireEnd(p.ctx, e)
 }
 
-func (p *pass) release(ctx context.Context, err error) {
+func (p *eventSequence) release(ctx context.Context, err error) {
 	r := core.ReleaseStart{Backend: p.start.Backend, Key: p.start.Key, Kind: p.start.Kind, Mark: p.mark}
 	rctx := p.tracer.ReleaseStart(ctx, r)
 	p.tracer.ReleaseEnd(rctx, core.ReleaseEnd{ReleaseStart: r, Err: err})
 	p.end(core.ErrReleased, "")
 }
 
-func (p *pass) end(cause error, reason string) {
+func (p *eventSequence) end(cause error, reason string) {
 	p.tracer.HoldEnd(core.HoldEnd{HoldStart: p.held, Mark: p.mark, Held: 20 * time.Millisecond, Cause: cause, Reason: reason})
 }
 
-// order is an Acquire as most tests make it.
+// order returns the AcquireStart that most tests use.
 func order(key string) core.AcquireStart {
 	return core.AcquireStart{Backend: "redis", Key: key, TTL: 30 * time.Second, Wait: 2 * time.Second}
 }
 
 // span returns the only ended span of that name.
-func (l *lab) span(name string) sdktrace.ReadOnlySpan {
+func (l *fixture) span(name string) sdktrace.ReadOnlySpan {
 	l.t.Helper()
 	all := l.named(name)
 	if len(all) != 1 {
@@ -93,7 +93,7 @@ func (l *lab) span(name string) sdktrace.ReadOnlySpan {
 	return all[0]
 }
 
-func (l *lab) named(name string) (found []sdktrace.ReadOnlySpan) {
+func (l *fixture) named(name string) (found []sdktrace.ReadOnlySpan) {
 	for _, s := range l.spans.Ended() {
 		if s.Name() == name {
 			found = append(found, s)
@@ -111,8 +111,8 @@ func value(s sdktrace.ReadOnlySpan, key attribute.Key) (attribute.Value, bool) {
 	return attribute.Value{}, false
 }
 
-// has fails unless the span has every attribute of want.
-func has(t *testing.T, s sdktrace.ReadOnlySpan, want ...attribute.KeyValue) {
+// wantAttributes fails the test unless the span has every attribute in want.
+func wantAttributes(t *testing.T, s sdktrace.ReadOnlySpan, want ...attribute.KeyValue) {
 	t.Helper()
 	for _, w := range want {
 		if got, ok := value(s, w.Key); !ok || got != w.Value {
@@ -121,8 +121,8 @@ func has(t *testing.T, s sdktrace.ReadOnlySpan, want ...attribute.KeyValue) {
 	}
 }
 
-// hasNot fails if the span has one of keys.
-func hasNot(t *testing.T, s sdktrace.ReadOnlySpan, keys ...attribute.Key) {
+// wantNoAttributes fails the test if the span has one of the keys.
+func wantNoAttributes(t *testing.T, s sdktrace.ReadOnlySpan, keys ...attribute.Key) {
 	t.Helper()
 	for _, k := range keys {
 		if got, ok := value(s, k); ok {
@@ -132,7 +132,7 @@ func hasNot(t *testing.T, s sdktrace.ReadOnlySpan, keys ...attribute.Key) {
 }
 
 // collect returns the metrics by name.
-func (l *lab) collect() map[string]metricdata.Aggregation {
+func (l *fixture) collect() map[string]metricdata.Aggregation {
 	l.t.Helper()
 	var all metricdata.ResourceMetrics
 	if err := l.reader.Collect(context.Background(), &all); err != nil {
@@ -151,11 +151,11 @@ func (l *lab) collect() map[string]metricdata.Aggregation {
 }
 
 // sum adds up the points of a counter that have all of want; points is how many there are.
-func (l *lab) sum(name string, want ...attribute.KeyValue) (total int64, points int) {
+func (l *fixture) sum(name string, want ...attribute.KeyValue) (total int64, points int) {
 	l.t.Helper()
 	data, ok := l.collect()[name].(metricdata.Sum[int64])
 	if !ok {
-		l.t.Fatalf("%s is no sum of int64", name)
+		l.t.Fatalf("%s is not a sum of int64", name)
 	}
 	for _, p := range data.DataPoints {
 		if matches(p.Attributes, want) {
@@ -166,7 +166,7 @@ func (l *lab) sum(name string, want ...attribute.KeyValue) (total int64, points 
 }
 
 // records returns how many measurements with all of want a histogram holds, and their sum.
-func (l *lab) records(name string, want ...attribute.KeyValue) (count uint64, sum float64) {
+func (l *fixture) records(name string, want ...attribute.KeyValue) (count uint64, sum float64) {
 	l.t.Helper()
 	data, ok := l.collect()[name].(metricdata.Histogram[float64])
 	if !ok {

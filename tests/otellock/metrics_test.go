@@ -28,15 +28,15 @@ var counts = []string{
 }
 
 // globals are the global providers, which can be installed once in a process.
-var globals = sync.OnceValue(func() *lab {
-	l := &lab{spans: tracetest.NewSpanRecorder(), reader: sdkmetric.NewManualReader()}
+var globals = sync.OnceValue(func() *fixture {
+	l := &fixture{spans: tracetest.NewSpanRecorder(), reader: sdkmetric.NewManualReader()}
 	otel.SetTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(l.spans)))
 	otel.SetMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(l.reader)))
 	return l
 })
 
-// T1. The global providers may come after New, and after the first lock.
-func TestNilProvidersMeanTheGlobals(t *testing.T) {
+// The global providers may be installed after New, and after the first lock.
+func TestNew_GlobalProviders(t *testing.T) {
 	tracer := New(nil, WithTracerProvider(nil), WithMeterProvider(nil), WithKeyAttribute(nil), WithName(nil), WithFilter(nil))
 	early := begin(tracer, context.Background(), order("early")).acquired(core.AcquireEnd{})
 
@@ -60,9 +60,8 @@ func TestNilProvidersMeanTheGlobals(t *testing.T) {
 	}
 }
 
-// T2.
-func TestCountersAreZeroFromTheStart(t *testing.T) {
-	l := newLab(t, WithMetricAttributes(attribute.String("team", "shop")))
+func TestMetrics_CountersStartAtZero(t *testing.T) {
+	l := newFixture(t, WithMetricAttributes(attribute.String("team", "shop")))
 	for _, name := range counts {
 		if n, points := l.sum(name, attribute.String("team", "shop")); n != 0 || points != 1 {
 			t.Errorf("%s: %d in %d points before first use, want 0 in 1", name, n, points)
@@ -77,9 +76,8 @@ func TestCountersAreZeroFromTheStart(t *testing.T) {
 	p.failed(core.AcquireEnd{Outcome: core.OutcomeCanceled})
 }
 
-// T3, of which the engine's part is that starts and ends come in pairs.
-func TestHeldAndWaitingReturnToZero(t *testing.T) {
-	l := newLab(t)
+func TestMetrics_HeldAndWaitingReturnToZero(t *testing.T) {
+	l := newFixture(t)
 	p := begin(l, context.Background(), order("k"))
 	l.WaitStart(p.ctx, "k")
 	if n, _ := l.sum("latchkit.waiting"); n != 1 {
@@ -99,11 +97,11 @@ func TestHeldAndWaitingReturnToZero(t *testing.T) {
 	}
 }
 
-// T4: what is shared between goroutines is never written; -race tells.
-func TestParallelLocksShareNoAttributes(t *testing.T) {
+// The race detector checks that shared attribute slices are never written.
+func TestMetrics_ConcurrentLocks(t *testing.T) {
 	shared := make([]attribute.KeyValue, 1, 16)
 	shared[0] = attribute.String("z", "last, so that sorting would move it")
-	l := newLab(t, WithSpanAttributes(shared...), WithMetricAttributes(shared...), WithHolderLink(),
+	l := newFixture(t, WithSpanAttributes(shared...), WithMetricAttributes(shared...), WithHolderLink(),
 		WithName(func(key string) string { return key[:1] }), WithKeyAttribute(func(key string) string { return key }))
 	var all sync.WaitGroup
 	for g := range 8 {
@@ -132,10 +130,9 @@ func TestParallelLocksShareNoAttributes(t *testing.T) {
 	}
 }
 
-// T5.
-func TestLossIsCountedOnceWithItsReason(t *testing.T) {
+func TestMetrics_LossByReason(t *testing.T) {
 	for _, reason := range append(slices.Clone(lossReasons), "never heard of") {
-		l := newLab(t)
+		l := newFixture(t)
 		begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{}).end(fmt.Errorf("x: %w", core.ErrLost), reason)
 		label := reason
 		if reason == "never heard of" {
@@ -153,11 +150,11 @@ func TestLossIsCountedOnceWithItsReason(t *testing.T) {
 	}
 }
 
-func TestEndsOfAHold(t *testing.T) {
+func TestMetrics_HoldDurationByEnd(t *testing.T) {
 	for cause, end := range map[error]string{
 		core.ErrReleased: "released", core.ErrLost: "lost",
 	} {
-		l := newLab(t)
+		l := newFixture(t)
 		begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{}).end(cause, "")
 		if n, sum := l.records("latchkit.hold.duration", attrEnd.String(end)); n != 1 || sum != .02 {
 			t.Errorf("%s: %d holds of %v s", end, n, sum)
@@ -168,9 +165,8 @@ func TestEndsOfAHold(t *testing.T) {
 	}
 }
 
-// T6.
-func TestContendedAcquire(t *testing.T) {
-	l := newLab(t)
+func TestMetrics_Contention(t *testing.T) {
+	l := newFixture(t)
 	waited := core.AcquireEnd{Waited: 1500 * time.Millisecond, Outcome: core.OutcomeTimeout, Err: &core.NotAcquiredError{}}
 	begin(l, context.Background(), order("k")).wait().failed(waited)
 	begin(l, context.Background(), order("k")).failed(core.AcquireEnd{Outcome: core.OutcomeContended, Err: &core.NotAcquiredError{}})
@@ -185,8 +181,8 @@ func TestContendedAcquire(t *testing.T) {
 	}
 }
 
-func TestTenThousandKeysAreOneSeries(t *testing.T) {
-	l := newLab(t, WithKeyAttribute(func(key string) string { return key }))
+func TestMetrics_KeysAddNoSeries(t *testing.T) {
+	l := newFixture(t, WithKeyAttribute(func(key string) string { return key }))
 	for i := range 10_000 {
 		begin(l, context.Background(), order(fmt.Sprint("order:", i))).wait().acquired(core.AcquireEnd{}).release(context.Background(), nil)
 	}
@@ -197,7 +193,7 @@ func TestTenThousandKeysAreOneSeries(t *testing.T) {
 				t.Errorf("%s: %d series", name, len(d.DataPoints))
 			}
 		case metricdata.Sum[int64]:
-			want := map[string]int{"latchkit.lost": len(lossReasons) + 1, "latchkit.renewal.failures": len(renewalWords) + 1}[name]
+			want := map[string]int{"latchkit.lost": len(lossReasons) + 1, "latchkit.renewal.failures": len(renewalErrorTypes) + 1}[name]
 			if len(d.DataPoints) != max(1, want) {
 				t.Errorf("%s: %d series, want %d", name, len(d.DataPoints), max(1, want))
 			}
@@ -205,9 +201,9 @@ func TestTenThousandKeysAreOneSeries(t *testing.T) {
 	}
 }
 
-func TestNamesBeyondTheLimitAreOne(t *testing.T) {
-	reported := handled(t)
-	l := newLab(t, WithName(func(key string) string { return key }))
+func TestWithName_TooManyNames(t *testing.T) {
+	reported := captureErrors(t)
+	l := newFixture(t, WithName(func(key string) string { return key }))
 	for i := range maxClasses + 50 {
 		begin(l, context.Background(), order(fmt.Sprint(i))).acquired(core.AcquireEnd{}).release(context.Background(), nil)
 	}
@@ -222,13 +218,13 @@ func TestNamesBeyondTheLimitAreOne(t *testing.T) {
 	}
 }
 
-func TestUserFunctionsMayPanic(t *testing.T) {
-	reported := handled(t)
+func TestOptions_FunctionPanics(t *testing.T) {
+	reported := captureErrors(t)
 	boom := func(key string) string { panic(key) }
-	l := newLab(t, WithName(boom), WithKeyAttribute(boom))
+	l := newFixture(t, WithName(boom), WithKeyAttribute(boom))
 	begin(l, context.Background(), order("secret")).acquired(core.AcquireEnd{}).release(context.Background(), nil)
-	has(t, l.span("lock.acquire"), attrName.String(unnamed))
-	quiet := newLab(t, WithFilter(func(context.Context, core.AcquireStart) bool { panic("secret") }))
+	wantAttributes(t, l.span("lock.acquire"), attrName.String(unnamed))
+	quiet := newFixture(t, WithFilter(func(context.Context, core.AcquireStart) bool { panic("secret") }))
 	begin(quiet, context.Background(), order("secret")).acquired(core.AcquireEnd{}).release(context.Background(), nil)
 	if len(*reported) == 0 {
 		t.Error("nothing was reported")
@@ -240,8 +236,8 @@ func TestUserFunctionsMayPanic(t *testing.T) {
 	}
 }
 
-// handled collects what is given to otel.Handle.
-func handled(t *testing.T) *[]error {
+// captureErrors collects the errors passed to otel.Handle.
+func captureErrors(t *testing.T) *[]error {
 	var errs []error
 	before := otel.GetErrorHandler()
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(err error) { errs = append(errs, err) }))
@@ -249,8 +245,8 @@ func handled(t *testing.T) *[]error {
 	return &errs
 }
 
-func TestFallbackGrants(t *testing.T) {
-	l := newLab(t)
+func TestMetrics_FallbackGrants(t *testing.T) {
+	l := newFixture(t)
 	for range 2 {
 		p := begin(l, context.Background(), order("k"))
 		p.held.Degraded, p.held.DegradedReason = true, "open"
@@ -267,8 +263,8 @@ func TestFallbackGrants(t *testing.T) {
 	}
 }
 
-func TestBreaker(t *testing.T) {
-	l := newLab(t)
+func TestBreaker_StateAndTransitions(t *testing.T) {
+	l := newFixture(t)
 	states := func(want string) {
 		t.Helper()
 		for _, s := range breakerStates {
@@ -300,9 +296,9 @@ func TestBreaker(t *testing.T) {
 	}
 }
 
-// Whenever it is scraped, a breaker is in one state: the one to which its transitions lead.
-func TestBreakerChangesAtOnce(t *testing.T) {
-	l := newLab(t)
+// In every collection a breaker is in exactly one state, which agrees with its transitions.
+func TestBreaker_TransitionIsAtomic(t *testing.T) {
+	l := newFixture(t)
 	event := core.BreakerEvent{To: "closed", At: time.Now()}
 	l.Breaker(event)
 	var changing sync.WaitGroup
@@ -328,7 +324,7 @@ func TestBreakerChangesAtOnce(t *testing.T) {
 }
 
 func TestClockOffset(t *testing.T) {
-	l := newLab(t)
+	l := newFixture(t)
 	l.ClockOffset("redlock", "a:1", 5*time.Second)
 	l.ClockOffset("redlock", "a:1", -250*time.Millisecond)
 	data, ok := l.collect()["latchkit.clock.offset"].(metricdata.Gauge[float64])
@@ -337,9 +333,9 @@ func TestClockOffset(t *testing.T) {
 	}
 }
 
-// Two Tracers, of two engines perhaps, on one provider add up; neither hides the other.
-func TestTwoTracersAddUp(t *testing.T) {
-	l := newLab(t)
+// The counts of two Tracers on one provider add up.
+func TestMetrics_TwoTracersOnOneProvider(t *testing.T) {
+	l := newFixture(t)
 	second := New(WithMeterProvider(l.mp), WithTracerProvider(l.tp))
 	begin(l, context.Background(), order("a")).acquired(core.AcquireEnd{})
 	begin(second, context.Background(), order("b")).acquired(core.AcquireEnd{})
@@ -348,8 +344,8 @@ func TestTwoTracersAddUp(t *testing.T) {
 	}
 }
 
-func TestMetricsAreDescribed(t *testing.T) {
-	l := newLab(t)
+func TestMetrics_UnitsAndDescriptions(t *testing.T) {
+	l := newFixture(t)
 	p := begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{})
 	l.Renewed(core.Renewal{Backend: "redis", Mark: p.mark, TTL: time.Second, Slack: time.Second})
 	l.ClockOffset("redlock", "a", 0)
@@ -382,8 +378,8 @@ func TestMetricsAreDescribed(t *testing.T) {
 	}
 }
 
-func TestExemplarsLeadToTheAcquire(t *testing.T) {
-	l := newLab(t)
+func TestMetrics_Exemplars(t *testing.T) {
+	l := newFixture(t)
 	begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{}).release(context.Background(), nil)
 	id := l.span("lock.acquire").SpanContext().SpanID()
 	for _, name := range []string{"latchkit.acquire.duration", "latchkit.hold.duration"} {
@@ -394,11 +390,11 @@ func TestExemplarsLeadToTheAcquire(t *testing.T) {
 	}
 }
 
-// A provider that refuses every instrument costs the metrics, no lock and no spans.
-func TestInstrumentErrorsAreReported(t *testing.T) {
-	reported := handled(t)
+// If the provider refuses every instrument, locks and spans still work.
+func TestNew_InstrumentErrors(t *testing.T) {
+	reported := captureErrors(t)
 	spans := tracetest.NewSpanRecorder()
-	tracer := New(WithMeterProvider(refusing{}), WithTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))))
+	tracer := New(WithMeterProvider(failingProvider{}), WithTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))))
 	p := begin(tracer, context.Background(), order("k")).wait().acquired(core.AcquireEnd{})
 	tracer.Renewed(core.Renewal{Mark: p.mark, TTL: time.Second})
 	p.release(context.Background(), nil)
@@ -410,30 +406,30 @@ func TestInstrumentErrorsAreReported(t *testing.T) {
 	}
 }
 
-type refusing struct{ noop.MeterProvider }
+type failingProvider struct{ noop.MeterProvider }
 
-func (refusing) Meter(string, ...metric.MeterOption) metric.Meter { return refusingMeter{} }
+func (failingProvider) Meter(string, ...metric.MeterOption) metric.Meter { return failingMeter{} }
 
-type refusingMeter struct{ noop.Meter }
+type failingMeter struct{ noop.Meter }
 
 var errRefused = errors.New("refused")
 
-func (refusingMeter) Float64Histogram(string, ...metric.Float64HistogramOption) (metric.Float64Histogram, error) {
+func (failingMeter) Float64Histogram(string, ...metric.Float64HistogramOption) (metric.Float64Histogram, error) {
 	return nil, errRefused
 }
 
-func (refusingMeter) Int64ObservableCounter(string, ...metric.Int64ObservableCounterOption) (metric.Int64ObservableCounter, error) {
+func (failingMeter) Int64ObservableCounter(string, ...metric.Int64ObservableCounterOption) (metric.Int64ObservableCounter, error) {
 	return nil, errRefused
 }
 
-func (refusingMeter) Int64ObservableUpDownCounter(string, ...metric.Int64ObservableUpDownCounterOption) (metric.Int64ObservableUpDownCounter, error) {
+func (failingMeter) Int64ObservableUpDownCounter(string, ...metric.Int64ObservableUpDownCounterOption) (metric.Int64ObservableUpDownCounter, error) {
 	return nil, errRefused
 }
 
-func (refusingMeter) Float64ObservableGauge(string, ...metric.Float64ObservableGaugeOption) (metric.Float64ObservableGauge, error) {
+func (failingMeter) Float64ObservableGauge(string, ...metric.Float64ObservableGaugeOption) (metric.Float64ObservableGauge, error) {
 	return nil, errRefused
 }
 
-func (refusingMeter) RegisterCallback(metric.Callback, ...metric.Observable) (metric.Registration, error) {
+func (failingMeter) RegisterCallback(metric.Callback, ...metric.Observable) (metric.Registration, error) {
 	return nil, errRefused
 }

@@ -2,7 +2,7 @@ package otellock_test
 
 import "go.opentelemetry.io/otel/attribute"
 
-// The names that users find in their backends; a change to one is a change to their queries.
+// The exported names, repeated here because changing one breaks users' queries.
 const (
 	eventWaitStart    = "latchkit.wait.start"
 	eventWaitEnd      = "latchkit.wait.end"
@@ -40,15 +40,15 @@ const (
 	maxKey            = 512
 )
 
-// The values that are told apart.
+// The attribute values that have a series of their own.
 var (
-	lossReasons   = []string{"expired", "deleted", "taken", "unavailable", "forced", "closed"}
-	renewalWords  = []string{"lost", "unavailable", "denied", "conflict"}
-	breakerStates = []string{"closed", "open", "half-open"}
-	grantReasons  = []string{"open", "half-open", other}
+	lossReasons       = []string{"expired", "deleted", "taken", "unavailable", "forced", "closed"}
+	renewalErrorTypes = []string{"lost", "unavailable", "denied", "conflict"}
+	breakerStates     = []string{"closed", "open", "half-open"}
+	grantReasons      = []string{"open", "half-open", other}
 )
 
 const (
-	other      = "_OTHER" // what is beyond them, or beyond a limit
+	other      = "_OTHER" // any other value, or one beyond a limit
 	maxReasons = 50
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/latchkit/latchkit/otellock"
 )
 
-// Without it spans go to the global provider, which may be installed later.
+// The default is the global provider, which may be installed later.
 func ExampleWithTracerProvider() {
 	spans := tracetest.NewSpanRecorder()
 	tracer := otellock.New(otellock.WithTracerProvider(sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))))
@@ -27,7 +27,7 @@ func ExampleWithTracerProvider() {
 	// lock.release
 }
 
-// Without it metrics go to the global provider, which may be installed later.
+// The default is the global provider, which may be installed later.
 func ExampleWithMeterProvider() {
 	reader := sdkmetric.NewManualReader()
 	tracer := otellock.New(otellock.WithMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))))

@@ -26,13 +26,13 @@ func TestOTLP(t *testing.T) {
 		t.Fatal(err)
 	}
 	tp := sdktrace.NewTracerProvider(sdktrace.WithBatcher(exporter))
-	l := &lab{t: t, reader: sdkmetric.NewManualReader()}
+	l := &fixture{t: t, reader: sdkmetric.NewManualReader()}
 	tracer := New(WithTracerProvider(tp), WithHolderLink(),
 		WithMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(l.reader))))
 	var down atomic.Bool
 	var mu sync.Mutex
 	owners := map[string]bool{}
-	locks, err := core.New(trips{faulty(&down), func(_ context.Context, h driver.Hold) error {
+	locks, err := core.New(hookedBackend{faulty(&down), func(_ context.Context, h driver.Hold) error {
 		mu.Lock()
 		defer mu.Unlock()
 		owners[h.Owner] = true
@@ -42,7 +42,8 @@ func TestOTLP(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// A request that waits for another, one that is refused, one that meets an outage, and a lock that is lost.
+	// The trace has a request that waits, one that is refused, one during an outage, and a lost
+	// lock.
 	const key = "order:secret-42"
 	ctx, request := tp.Tracer("test").Start(context.Background(), "request")
 	first := mustAcquire(t, locks, ctx, key)
@@ -87,7 +88,8 @@ func TestOTLP(t *testing.T) {
 	}
 }
 
-// checkTree looks at what the backend was given: the request's trace, and the failed renewals beside it.
+// checkTree checks the received spans: the request's trace, and the separate traces of failed
+// renewals.
 func checkTree(t *testing.T, r *otlptest.Receiver) {
 	t.Helper()
 	requests, acquires, releases, renewals := r.Spans("request"), r.Spans("lock.acquire"), r.Spans("lock.release"), r.Spans("lock.renew")

@@ -17,24 +17,24 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// These tests run two engines, as two processes have them, over a real Redis.
+// These tests run two engines on a real Redis, like two processes.
 
-func TestRedisHolderLink(t *testing.T) {
+func TestRedis_HolderLink(t *testing.T) {
 	server := redistest.Start(t)
-	here, there := newLab(t, WithHolderLink()), newLab(t, WithHolderLink())
+	here, there := newFixture(t, WithHolderLink()), newFixture(t, WithHolderLink())
 	holder := mustAcquire(t, here.locks(core.Redis(server.Client())), context.Background(), "k")
 	by := here.span("lock.acquire").SpanContext()
 
 	if _, err := there.locks(core.Redis(server.Client())).Acquire(context.Background(), "k"); !errors.Is(err, core.ErrNotAcquired) {
 		t.Fatal(err)
 	}
-	linked(t, there.span("lock.acquire"), linkHolder, by)
+	wantLink(t, there.span("lock.acquire"), linkHolder, by)
 	holder.Release(context.Background())
 }
 
-func TestRedisCommandsAreChildrenOfTheAcquire(t *testing.T) {
+func TestRedis_CommandsAreChildSpans(t *testing.T) {
 	server := redistest.Start(t)
-	l := newLab(t)
+	l := newFixture(t)
 	rdb := server.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
 	seen := new(hook)
 	rdb.AddHook(seen)
@@ -47,9 +47,9 @@ func TestRedisCommandsAreChildrenOfTheAcquire(t *testing.T) {
 	}
 }
 
-func TestRedisHasNoNoteUnlessAsked(t *testing.T) {
+func TestRedis_NoNoteByDefault(t *testing.T) {
 	server := redistest.Start(t)
-	l := newLab(t)
+	l := newFixture(t)
 	rdb := server.Client()
 	lease := mustAcquire(t, l.locks(core.Redis(rdb)), context.Background(), "k")
 	id := l.span("lock.acquire").SpanContext().TraceID().String()
@@ -65,10 +65,9 @@ func TestRedisHasNoNoteUnlessAsked(t *testing.T) {
 	lease.Release(context.Background())
 }
 
-// T5.
-func TestRedisLoss(t *testing.T) {
+func TestRedis_Loss(t *testing.T) {
 	server := redistest.Start(t)
-	l := newLab(t)
+	l := newFixture(t)
 	rdb := server.Client()
 	lease := mustAcquire(t, l.locks(core.Redis(rdb)), context.Background(), "k", core.WithTTL(3*time.Second))
 	if err := rdb.FlushAll(context.Background()).Err(); err != nil {
@@ -78,39 +77,39 @@ func TestRedisLoss(t *testing.T) {
 	eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("deleted")); return n == 1 })
 	eventually(t, "the renewal, which is told after it", func() bool { return len(l.named("lock.renew")) > 0 })
 	renew := l.span("lock.renew")
-	has(t, renew, attrErrorType.String("lost"))
+	wantAttributes(t, renew, attrErrorType.String("lost"))
 	if renew.Status().Code != codes.Error {
 		t.Errorf("status %v", renew.Status())
 	}
 	if n, _ := l.sum("latchkit.lost"); n != 1 {
 		t.Errorf("lost %d", n)
 	}
-	l.quiet()
+	l.wantIdle()
 }
 
-func TestRedisDown(t *testing.T) {
+func TestRedis_Down(t *testing.T) {
 	server := redistest.Start(t)
-	l := newLab(t)
+	l := newFixture(t)
 	locks := l.locks(core.Redis(server.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })))
 	server.Kill()
 	if _, err := locks.Acquire(context.Background(), "k"); !errors.Is(err, core.ErrUnavailable) {
 		t.Fatal(err)
 	}
 	s := l.span("lock.acquire")
-	has(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
+	wantAttributes(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
 	if got, want := s.Status().Description, "latchkit: backend unavailable: connection refused"; got != want {
 		t.Errorf("description %q, want %q", got, want)
 	}
 	if _, err := locks.Acquire(context.Background(), "k", core.WithWait(200*time.Millisecond)); !errors.Is(err, core.ErrUnavailable) {
 		t.Fatal(err)
 	}
-	hasNot(t, l.named("lock.acquire")[1], attrWaitedHolder) // there is none
+	wantNoAttributes(t, l.named("lock.acquire")[1], attrWaitedHolder) // nobody holds the key
 	if n, _ := l.sum("latchkit.contentions"); n != 0 {
 		t.Errorf("%d contentions", n)
 	}
 }
 
-// hook notes under which span each command runs, as redisotel does.
+// hook records the span of each command, as redisotel does.
 type hook struct {
 	mu  sync.Mutex
 	ids []trace.SpanID

@@ -17,8 +17,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-func TestSpansOfALock(t *testing.T) {
-	l := newLab(t, WithName(func(string) string { return "order" }), WithSpanAttributes(attribute.String("team", "shop")))
+func TestSpans_OneLock(t *testing.T) {
+	l := newFixture(t, WithName(func(string) string { return "order" }), WithSpanAttributes(attribute.String("team", "shop")))
 	ctx, request := l.tp.Tracer("test").Start(context.Background(), "POST /orders")
 	start := order("order:42")
 	start.Kind, start.Fair = core.Shared, true
@@ -33,25 +33,25 @@ func TestSpansOfALock(t *testing.T) {
 	acquire, release := l.span("lock.acquire"), l.span("lock.release")
 	for _, s := range []sdktrace.ReadOnlySpan{acquire, release} {
 		if s.Parent().SpanID() != request.SpanContext().SpanID() {
-			t.Errorf("%s is no child of the request", s.Name())
+			t.Errorf("%s is not a child of the request", s.Name())
 		}
 		if s.SpanKind() != trace.SpanKindInternal || s.Status().Code != codes.Unset {
 			t.Errorf("%s: kind %v, status %v", s.Name(), s.SpanKind(), s.Status())
 		}
-		has(t, s, attrBackend.String("redis"), attrKind.String("shared"), attrName.String("order"), attribute.String("team", "shop"))
-		hasNot(t, s, attrKey, attrErrorType)
+		wantAttributes(t, s, attrBackend.String("redis"), attrKind.String("shared"), attrName.String("order"), attribute.String("team", "shop"))
+		wantNoAttributes(t, s, attrKey, attrErrorType)
 	}
-	has(t, acquire, attrTTL.Float64(30), attrFair.Bool(true), attrOutcome.String("acquired"), attrAttempts.Int(3),
+	wantAttributes(t, acquire, attrTTL.Float64(30), attrFair.Bool(true), attrOutcome.String("acquired"), attrAttempts.Int(3),
 		attrMaxWait.Float64(2), attrWaited.Float64(.6), attrWaitedGate.Float64(.1), attrWaitedBackend.Float64(.2), attrWaitedHolder.Float64(.3))
-	hasNot(t, acquire, attrReentry, attrHandOff, attrCompleted)
+	wantNoAttributes(t, acquire, attrReentry, attrHandOff, attrCompleted)
 	if e := acquire.Events(); len(e) != 2 || e[0].Name != eventWaitStart || e[1].Name != eventWaitEnd {
 		t.Errorf("events %v", e)
 	}
-	linked(t, release, linkAcquire, acquire.SpanContext())
+	wantLink(t, release, linkAcquire, acquire.SpanContext())
 }
 
-// linked fails unless the only link of s is that one.
-func linked(t *testing.T, s sdktrace.ReadOnlySpan, relation string, to trace.SpanContext) {
+// wantLink fails the test unless s has exactly this link.
+func wantLink(t *testing.T, s sdktrace.ReadOnlySpan, relation string, to trace.SpanContext) {
 	t.Helper()
 	links := s.Links()
 	if len(links) != 1 || links[0].SpanContext.SpanID() != to.SpanID() || links[0].SpanContext.TraceID() != to.TraceID() {
@@ -62,7 +62,7 @@ func linked(t *testing.T, s sdktrace.ReadOnlySpan, relation string, to trace.Spa
 	}
 }
 
-func TestOutcomes(t *testing.T) {
+func TestSpans_Outcomes(t *testing.T) {
 	busy := &core.NotAcquiredError{Key: "order:42"}
 	for _, c := range []struct {
 		outcome core.Outcome
@@ -83,18 +83,18 @@ func TestOutcomes(t *testing.T) {
 		{core.OutcomeError, errors.New("never seen"), codes.Error, other},
 	} {
 		t.Run(fmt.Sprint(c.outcome, " ", c.err), func(t *testing.T) {
-			l := newLab(t)
+			l := newFixture(t)
 			begin(l, context.Background(), order("order:42")).failed(core.AcquireEnd{Outcome: c.outcome, Err: c.err})
 			s := l.span("lock.acquire")
-			has(t, s, attrOutcome.String(string(c.outcome)))
-			hasNot(t, s, attrFence, attrDegraded)
+			wantAttributes(t, s, attrOutcome.String(string(c.outcome)))
+			wantNoAttributes(t, s, attrFence, attrDegraded)
 			if s.Status().Code != c.status {
 				t.Errorf("status %v, want %v", s.Status(), c.status)
 			}
 			if c.typ == "" {
-				hasNot(t, s, attrErrorType)
+				wantNoAttributes(t, s, attrErrorType)
 			} else {
-				has(t, s, attrErrorType.String(c.typ))
+				wantAttributes(t, s, attrErrorType.String(c.typ))
 			}
 			if n, _ := l.records("latchkit.acquire.duration", attrOutcome.String(string(c.outcome))); n != 1 {
 				t.Errorf("%d durations with that outcome", n)
@@ -106,26 +106,26 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-func TestCooldownIsTold(t *testing.T) {
-	l := newLab(t)
+func TestSpans_Completed(t *testing.T) {
+	l := newFixture(t)
 	begin(l, context.Background(), order("k")).failed(core.AcquireEnd{
 		Outcome: core.OutcomeContended, Err: &core.NotAcquiredError{Key: "k", Completed: true},
 	})
-	has(t, l.span("lock.acquire"), attrCompleted.Bool(true))
+	wantAttributes(t, l.span("lock.acquire"), attrCompleted.Bool(true))
 }
 
-func TestReleaseOfALostLockIsAnError(t *testing.T) {
-	l := newLab(t)
+func TestSpans_ReleaseAfterLoss(t *testing.T) {
+	l := newFixture(t)
 	begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{}).release(context.Background(), core.ErrLost)
 	s := l.span("lock.release")
-	has(t, s, attrErrorType.String("lost"))
+	wantAttributes(t, s, attrErrorType.String("lost"))
 	if s.Status().Code != codes.Error {
 		t.Errorf("status %v", s.Status())
 	}
 }
 
-func TestRenewals(t *testing.T) {
-	l := newLab(t)
+func TestSpans_Renewals(t *testing.T) {
+	l := newFixture(t)
 	ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
 	p := begin(l, ctx, order("k")).acquired(core.AcquireEnd{})
 	request.End()
@@ -150,8 +150,8 @@ func TestRenewals(t *testing.T) {
 	if d := s.EndTime().Sub(s.StartTime()); d != time.Second {
 		t.Errorf("took %v", d)
 	}
-	linked(t, s, linkAcquire, l.span("lock.acquire").SpanContext())
-	has(t, s, attrErrorType.String("unavailable"), attrSlack.Float64(20), attrTTL.Float64(30))
+	wantLink(t, s, linkAcquire, l.span("lock.acquire").SpanContext())
+	wantAttributes(t, s, attrErrorType.String("unavailable"), attrSlack.Float64(20), attrTTL.Float64(30))
 	if n, _ := l.sum("latchkit.renewal.failures", attrErrorType.String("unavailable")); n != 1 {
 		t.Errorf("%d failures", n)
 	}
@@ -160,8 +160,8 @@ func TestRenewals(t *testing.T) {
 	}
 }
 
-func TestHolderLink(t *testing.T) {
-	l := newLab(t, WithHolderLink())
+func TestWithHolderLink(t *testing.T) {
+	l := newFixture(t, WithHolderLink())
 	p := begin(l, context.Background(), order("k"))
 	note := l.Note(p.ctx)
 	p.acquired(core.AcquireEnd{})
@@ -169,44 +169,44 @@ func TestHolderLink(t *testing.T) {
 	if len(note) == 0 || len(note) > 128 {
 		t.Fatalf("a note of %d bytes", len(note))
 	}
-	other := newLab(t)
+	other := newFixture(t)
 	begin(other, context.Background(), order("k")).failed(core.AcquireEnd{Outcome: core.OutcomeContended, HolderNote: note})
-	linked(t, other.span("lock.acquire"), linkHolder, by)
+	wantLink(t, other.span("lock.acquire"), linkHolder, by)
 }
 
-func TestNotesThatAreNone(t *testing.T) {
-	l := newLab(t)
+func TestWithHolderLink_InvalidNotes(t *testing.T) {
+	l := newFixture(t)
 	if note := l.Note(begin(l, context.Background(), order("k")).ctx); note != "" {
 		t.Errorf("note %q without WithHolderLink", note)
 	}
-	asked := newLab(t, WithHolderLink())
+	asked := newFixture(t, WithHolderLink())
 	unsampled := trace.ContextWithSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1},
 	}))
 	if note := asked.Note(unsampled); note != "" {
-		t.Errorf("note %q of a span that nobody will find", note)
+		t.Errorf("note %q of an unsampled span", note)
 	}
 }
 
-func TestKeysOnSpansOnlyWhenAskedFor(t *testing.T) {
-	l := newLab(t, WithKeyAttribute(func(key string) string { return key + "!" }))
+func TestWithKeyAttribute(t *testing.T) {
+	l := newFixture(t, WithKeyAttribute(func(key string) string { return key + "!" }))
 	p := begin(l, context.Background(), order("a\xffb")).acquired(core.AcquireEnd{})
 	l.Renewed(core.Renewal{Backend: "redis", Key: "a\xffb", Mark: p.mark, Err: core.ErrLost})
 	p.release(context.Background(), nil)
 	for _, name := range []string{"lock.acquire", "lock.renew", "lock.release"} {
-		has(t, l.span(name), attrKey.String("a\uFFFDb!")) // OTLP allows no other bytes
+		wantAttributes(t, l.span(name), attrKey.String("a\uFFFDb!")) // OTLP allows no other bytes
 	}
-	long := newLab(t, WithKeyAttribute(func(key string) string { return key }))
+	long := newFixture(t, WithKeyAttribute(func(key string) string { return key }))
 	begin(long, context.Background(), order(strings.Repeat("k", 10_000))).failed(core.AcquireEnd{Outcome: core.OutcomeContended})
 	if v, _ := value(long.span("lock.acquire"), attrKey); len(v.AsString()) != maxKey {
 		t.Errorf("a key of %d bytes", len(v.AsString()))
 	}
-	none := newLab(t, WithKeyAttribute(func(string) string { return "" }))
+	none := newFixture(t, WithKeyAttribute(func(string) string { return "" }))
 	begin(none, context.Background(), order("k")).failed(core.AcquireEnd{Outcome: core.OutcomeContended})
-	hasNot(t, none.span("lock.acquire"), attrKey)
+	wantNoAttributes(t, none.span("lock.acquire"), attrKey)
 }
 
-func TestSamplersSeeTheStart(t *testing.T) {
+func TestSpans_AttributesForSamplers(t *testing.T) {
 	seen := make(chan []attribute.KeyValue, 1)
 	tp := sdktrace.NewTracerProvider(sdktrace.WithSampler(samplerFunc(func(p sdktrace.SamplingParameters) sdktrace.SamplingResult {
 		seen <- p.Attributes
@@ -223,7 +223,7 @@ func TestSamplersSeeTheStart(t *testing.T) {
 		}
 	}
 	go func() { <-seen }()
-	p.release(context.Background(), nil) // an acquire that was not sampled is followed by a release that is asked about
+	p.release(context.Background(), nil) // the sampler is asked about the release even if it dropped the acquire
 }
 
 type samplerFunc func(sdktrace.SamplingParameters) sdktrace.SamplingResult
@@ -231,14 +231,14 @@ type samplerFunc func(sdktrace.SamplingParameters) sdktrace.SamplingResult
 func (f samplerFunc) ShouldSample(p sdktrace.SamplingParameters) sdktrace.SamplingResult { return f(p) }
 func (samplerFunc) Description() string                                                  { return "test" }
 
-func TestFilterLeavesOutSpansOnly(t *testing.T) {
-	l := newLab(t,
+func TestWithFilter_KeepsMetrics(t *testing.T) {
+	l := newFixture(t,
 		WithFilter(func(_ context.Context, e core.AcquireStart) bool { return !strings.HasPrefix(e.Key, "quiet") }),
 		WithFilter(func(context.Context, core.AcquireStart) bool { return true }))
 	ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
 	p := begin(l, ctx, order("quiet:1")).wait().acquired(core.AcquireEnd{})
 	if got := trace.SpanContextFromContext(p.ctx); !got.Equal(request.SpanContext()) {
-		t.Error("the trips' span is not the caller's")
+		t.Error("backend calls do not carry the caller's span")
 	}
 	l.Renewed(core.Renewal{Backend: "redis", Key: "quiet:1", Mark: p.mark, Err: core.ErrUnavailable})
 	p.release(ctx, nil)
@@ -254,8 +254,8 @@ func TestFilterLeavesOutSpansOnly(t *testing.T) {
 	l.span("lock.release")
 }
 
-// What a server says may hold the arguments of a command, and so the owner; what core says may hold the key.
-func TestErrorTextsStayHome(t *testing.T) {
+// An error reply may contain the owner token, and an error of core the key.
+func TestSpans_ErrorTextIsNotExported(t *testing.T) {
 	secret := "0123456789abcdef0123456789abcdef"
 	for _, c := range []struct {
 		err  error
@@ -268,7 +268,7 @@ func TestErrorTextsStayHome(t *testing.T) {
 		{net.ErrClosed, "latchkit: backend unavailable: connection closed"},
 		{errors.New("order:42 " + secret), "latchkit: backend unavailable"},
 	} {
-		l := newLab(t)
+		l := newFixture(t)
 		err := fmt.Errorf("latchkit: acquire %q: %w: %w", "order:42", core.ErrUnavailable, c.err)
 		begin(l, context.Background(), order("order:42")).failed(core.AcquireEnd{Outcome: core.OutcomeError, Err: err})
 		if got := l.span("lock.acquire").Status().Description; got != c.want {

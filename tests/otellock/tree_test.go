@@ -10,14 +10,15 @@ import (
 	"go.opentelemetry.io/otel/codes"
 )
 
-// From a slow request to the one that held it up, and from a lost lock to its request.
+// Links lead from a slow request to the holder that blocked it, and from a lost lock to its
+// request.
 
-func TestServedWaiterIsLinkedToItsHolder(t *testing.T) {
+func TestEngine_WaiterLinksToHolder(t *testing.T) {
 	server := redistest.Start(t)
-	here, there := newLab(t, WithHolderLink()), newLab(t, WithHolderLink())
+	here, there := newFixture(t, WithHolderLink()), newFixture(t, WithHolderLink())
 	locks := here.locks(core.Redis(server.Client()))
 	for name, c := range map[string]struct {
-		waiter *lab
+		waiter *fixture
 		locks  core.Locker
 	}{
 		"in the same process": {here, locks},
@@ -33,13 +34,13 @@ func TestServedWaiterIsLinkedToItsHolder(t *testing.T) {
 		}
 		acquires = c.waiter.named("lock.acquire")
 		last := acquires[len(acquires)-1]
-		has(t, last, attrOutcome.String("acquired"))
-		linked(t, last, linkHolder, by)
+		wantAttributes(t, last, attrOutcome.String("acquired"))
+		wantLink(t, last, linkHolder, by)
 	}
 }
 
-func TestReleaseOfALostLeaseIsInItsTrace(t *testing.T) {
-	l := newLab(t)
+func TestEngine_ReleaseOfLostLeaseIsTraced(t *testing.T) {
+	l := newFixture(t)
 	locks := l.locks(core.Local())
 	ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
 	lease := mustAcquire(t, locks, ctx, "k")
@@ -49,7 +50,7 @@ func TestReleaseOfALostLeaseIsInItsTrace(t *testing.T) {
 	lease.Release(ctx)
 	request.End()
 	s := l.span("lock.release")
-	has(t, s, attrErrorType.String("lost"))
+	wantAttributes(t, s, attrErrorType.String("lost"))
 	if s.Status().Code != codes.Error || s.Parent().SpanID() != request.SpanContext().SpanID() {
 		t.Errorf("status %v, parent %v", s.Status(), s.Parent())
 	}

@@ -1,4 +1,5 @@
-// Package otlptest is a tracing backend for tests: it takes spans over OTLP and gRPC on loopback, and keeps every byte.
+// Package otlptest provides an OTLP gRPC receiver for tests. It listens on loopback and stores
+// everything that it receives.
 package otlptest
 
 import (
@@ -22,9 +23,9 @@ type Span struct {
 	Scope   string // the name of the instrumentation scope
 }
 
-// Receiver is a backend. Its methods may be called while spans come in.
+// A Receiver collects spans. It is safe for concurrent use.
 type Receiver struct {
-	// Addr is where it listens.
+	// Addr is its address.
 	Addr string
 
 	collector.UnimplementedTraceServiceServer
@@ -43,7 +44,7 @@ func Start(t testing.TB) *Receiver {
 	r := &Receiver{Addr: listener.Addr().String()}
 	server := grpc.NewServer()
 	collector.RegisterTraceServiceServer(server, r)
-	go func() { _ = server.Serve(listener) }() // it ends with the server
+	go func() { _ = server.Serve(listener) }() // returns when the server stops
 	t.Cleanup(server.Stop)
 	return r
 }
@@ -80,7 +81,7 @@ func (r *Receiver) Raw() []byte {
 	return bytes.Clone(r.raw.Bytes())
 }
 
-// Spans returns the spans of that name; all of them for "".
+// Spans returns the spans with the given name, or all spans for "".
 func (r *Receiver) Spans(name string) []Span {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -10,34 +10,35 @@ import (
 	"time"
 )
 
-// patience is how long goroutines that were told to end may take.
-const patience = 10 * time.Second
+// exitTimeout is how long goroutines may take to exit after the tests.
+const exitTimeout = 10 * time.Second
 
-// Main runs the tests, and exits. It is called in TestMain.
+// Main runs the tests, checks for leaks and exits. Call it from TestMain.
 func Main(m *testing.M) {
 	code := m.Run()
 	if code == 0 {
-		if left := Wait(patience); left != "" {
-			fmt.Fprintf(os.Stderr, "leakcheck: goroutines that are left after the tests:\n\n%s\n", left)
+		if leaked := Wait(exitTimeout); leaked != "" {
+			fmt.Fprintf(os.Stderr, "leakcheck: goroutines still running after the tests:\n\n%s\n", leaked)
 			code = 1
 		}
 	}
 	os.Exit(code)
 }
 
-// Wait returns the stacks of the goroutines other than the caller's that are there after limit, and "" as soon as there
-// are none.
+// Wait waits up to limit for all other goroutines to exit. It returns the stacks of those that
+// remain, or "" if none does.
 func Wait(limit time.Duration) string {
 	for deadline := time.Now().Add(limit); ; time.Sleep(10 * time.Millisecond) {
-		left := others()
-		if len(left) == 0 || time.Now().After(deadline) {
-			return strings.Join(left, "\n\n")
+		leaked := otherStacks()
+		if len(leaked) == 0 || time.Now().After(deadline) {
+			return strings.Join(leaked, "\n\n")
 		}
 	}
 }
 
-// others leaves out the caller, which comes first, and the one goroutine that os/signal keeps for good.
-func others() (stacks []string) {
+// otherStacks returns all stacks except the caller's, which comes first, and that of os/signal's
+// goroutine, which never exits.
+func otherStacks() (stacks []string) {
 	text := make([]byte, 1<<20)
 	text = text[:runtime.Stack(text, true)]
 	for _, stack := range strings.Split(strings.TrimSpace(string(text)), "\n\n")[1:] {

@@ -9,11 +9,11 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-func TestWhatIsLeftIsFound(t *testing.T) {
+func TestWait_FindsALeak(t *testing.T) {
 	end := make(chan struct{})
 	go func() { <-end }()
-	if left := leakcheck.Wait(0); !strings.Contains(left, "TestWhatIsLeftIsFound.func1") {
-		t.Errorf("found %q", left)
+	if leaked := leakcheck.Wait(0); !strings.Contains(leaked, "TestWait_FindsALeak.func1") {
+		t.Errorf("found %q", leaked)
 	}
 	close(end)
 }

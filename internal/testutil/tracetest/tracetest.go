@@ -1,4 +1,4 @@
-// Package tracetest has a core.Tracer for tests of what it leaves with a lock.
+// Package tracetest provides a core.Tracer for tests of the note that is stored with a lock.
 package tracetest
 
 import (
@@ -7,10 +7,11 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// Note is a Tracer that leaves itself as the note of each lock, as otellock does with the trace of the request.
+// Note is a Tracer that stores its own value as the note of each lock, as otellock stores the trace
+// of the request.
 type Note string
 
-// Request is a note of otellock's, and TraceID the trace in it.
+// Request is a note in the format of otellock, and TraceID is its trace ID.
 const (
 	Request Note = "00-" + TraceID + "-00f067aa0ba902b7-01"
 	TraceID      = "4bf92f3577b34da6a3ce929d0e0e4736"
@@ -19,7 +20,7 @@ const (
 // Note implements core.Noter.
 func (n Note) Note(context.Context) string { return string(n) }
 
-// The rest of core.Tracer does nothing.
+// The other methods of core.Tracer do nothing.
 
 func (Note) AcquireStart(ctx context.Context, _ core.AcquireStart) context.Context { return ctx }
 func (Note) AcquireEnd(context.Context, core.AcquireEnd) any                       { return nil }
