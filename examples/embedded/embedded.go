@@ -1,5 +1,5 @@
-// Package embedded runs a Redis inside the process, for programs that are to work on a machine without one. It is
-// miniredis on loopback, with a clock that moves.
+// Package embedded runs a Redis inside the process, so that the examples work on a machine without
+// one. It is miniredis on loopback, with a running clock.
 package embedded
 
 import (
@@ -10,12 +10,13 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 )
 
-// Start starts an empty server. stop ends it and all its connections.
+// Start starts an empty server. stop closes it and all its connections.
 func Start() (addr string, stop func(), err error) {
 	m, err := miniredis.Run()
 	if err != nil {
 		return "", nil, err
 	}
+
 	c := &clock{server: m}
 	c.advance()
 	m.ClockTTL(true)
@@ -23,14 +24,14 @@ func Start() (addr string, stop func(), err error) {
 	return m.Addr(), m.Close, nil
 }
 
-// clock moves the time of a miniredis, which stands still by itself: at each command of a client, to the present.
+// clock sets the time of a miniredis, which does not advance by itself, to the present before each
+// command of a client.
 //
-// Within a script and within MULTI and EXEC it stands, as it does in Redis: a key that a script has seen cannot expire
-// before its end. That is why ClockTTL alone, which reads the system's clock at each access, does not do. A ticker that
-// moves the clock now and then does not either: a TTL would count from the last tick, and end too early by as much as
-// the tick came late.
+// As in Redis, time is frozen during a script and during EXEC, so a key that a script has seen cannot
+// expire before the script ends. That rules out ClockTTL alone, which reads the system's clock at
+// every access. A ticker would not work either: a TTL would count from the last tick, and end early.
 //
-// The system's monotonic clock is used, so that a step of the wall clock ends no lease.
+// The time comes from the monotonic clock, so that a step of the wall clock ends no lease.
 type clock struct {
 	server *miniredis.Miniredis
 
@@ -38,7 +39,7 @@ type clock struct {
 	clients sync.Map // *server.Peer of each connection
 }
 
-// before runs ahead of each command, also of those that a script calls.
+// before runs before each command, including those that a script calls.
 func (c *clock) before(peer *server.Peer, _ string, _ ...string) (done bool) {
 	if c.fromClient(peer) {
 		c.advance()
@@ -46,20 +47,23 @@ func (c *clock) before(peer *server.Peer, _ string, _ ...string) (done bool) {
 	return false
 }
 
-// fromClient tells a connection's commands from those of a running script, which hold miniredis' lock: setting the time
-// there would deadlock. A connection comes without a context for its first command, a script's call never does.
+// fromClient reports whether a command comes from a connection rather than from a running script. A
+// script holds miniredis' lock, so setting the time there would deadlock. Only a connection's first
+// command comes without a Ctx, which is how connections are recognized.
 func (c *clock) fromClient(peer *server.Peer) bool {
 	if peer.Ctx != nil {
 		_, known := c.clients.Load(peer)
 		return known
 	}
-	if _, again := c.clients.LoadOrStore(peer, true); !again {
+
+	if _, known := c.clients.LoadOrStore(peer, true); !known {
 		peer.OnDisconnect(func() { c.clients.Delete(peer) })
 	}
 	return true
 }
 
-// advance is serialized, lest a command that was held up between reading and setting turn the clock back.
+// advance holds mu, so that a command that is delayed between reading and setting the time cannot
+// set the clock back.
 func (c *clock) advance() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

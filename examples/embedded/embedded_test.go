@@ -28,13 +28,13 @@ func start(t testing.TB) *redis.Client {
 	return rdb
 }
 
-// spin passes time without giving up the processor for longer than asked, as a sleep may.
+// spin waits for d without sleeping, because a sleep may last much longer.
 func spin(d time.Duration) {
 	for began := time.Now(); time.Since(began) < d; {
 	}
 }
 
-func TestTTLAges(t *testing.T) {
+func TestStart_KeysExpireOnTime(t *testing.T) {
 	rdb, ctx := start(t), context.Background()
 	const ttl = 50 * time.Millisecond
 	for range 10 {
@@ -42,31 +42,31 @@ func TestTTLAges(t *testing.T) {
 		if err := rdb.SetArgs(ctx, "key", "value", redis.SetArgs{Mode: "NX", TTL: ttl}).Err(); err != nil {
 			t.Fatal(err)
 		}
-		answered := time.Now()
+		replied := time.Now()
 		for seen := time.Now(); ; seen = time.Now() {
 			err := rdb.Get(ctx, "key").Err()
 			gone := time.Now()
 			if errors.Is(err, redis.Nil) {
 				if lived := gone.Sub(sent); lived < ttl {
-					t.Errorf("gone %v after it was asked for", lived)
+					t.Errorf("the key expired %v after SET was sent", lived)
 				}
 				break
 			}
-			if err != nil || seen.Sub(answered) > ttl {
-				t.Fatalf("there %v after it was set, %v", seen.Sub(answered), err)
+			if err != nil || seen.Sub(replied) > ttl {
+				t.Fatalf("the key still exists %v after SET, %v", seen.Sub(replied), err)
 			}
 		}
 	}
 }
 
-func TestTimeAndTTLAgree(t *testing.T) {
+func TestStart_TimeAgreesWithTTL(t *testing.T) {
 	rdb, ctx := start(t), context.Background()
 	before := time.Now()
 	got := rdb.Time(ctx).Val()
 	if after := time.Now(); got.Before(before.Truncate(time.Microsecond)) || got.After(after) {
 		t.Errorf("TIME is %v, and it was between %v and %v", got, before, after)
 	}
-	// Both are read in one script, at one instant, and so have the same sum at any time.
+	// Both are read in one script, at one instant, so their sum is constant.
 	script := redis.NewScript(`
 		local now = redis.call('TIME')
 		return now[1] * 1000 + math.floor(now[2] / 1000) + redis.call('PTTL', KEYS[1])`)
@@ -79,7 +79,7 @@ func TestTimeAndTTLAgree(t *testing.T) {
 	}
 }
 
-func TestTimeStandsInScript(t *testing.T) {
+func TestStart_TimeIsFrozenInScripts(t *testing.T) {
 	rdb, ctx := start(t), context.Background()
 	rdb.Set(ctx, "key", "value", 10*time.Millisecond)
 	got, err := rdb.Eval(ctx, `
@@ -93,11 +93,11 @@ func TestTimeStandsInScript(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got[0] != got[1] || got[2] != 1 {
-		t.Errorf("there at the start %d, at the end %d; same TIME %d", got[0], got[1], got[2])
+		t.Errorf("EXISTS at the start %d, at the end %d; same TIME %d", got[0], got[1], got[2])
 	}
 }
 
-func TestTimeNeverTurnsBack(t *testing.T) {
+func TestStart_TimeIsMonotonic(t *testing.T) {
 	rdb := start(t)
 	var wg sync.WaitGroup
 	for range 8 {
@@ -115,7 +115,7 @@ func TestTimeNeverTurnsBack(t *testing.T) {
 	wg.Wait()
 }
 
-func TestServersShareNothing(t *testing.T) {
+func TestStart_ServersAreIndependent(t *testing.T) {
 	a, b, ctx := start(t), start(t), context.Background()
 	a.Set(ctx, "key", "value", 0)
 	if n := b.DBSize(ctx).Val(); n != 0 {

@@ -8,15 +8,15 @@ import (
 	"sync"
 )
 
-// bar shows progress on a terminal, and nothing anywhere else.
+// bar is a progress bar. It draws only on a terminal.
 type bar struct {
-	out   io.Writer // nil: nowhere
+	out   io.Writer // nil if it is not a terminal
 	name  string
 	steps int
 
 	mu    sync.Mutex
 	done  int
-	shown int // columns that are filled
+	shown int // filled columns
 }
 
 const columns = 40
@@ -37,13 +37,14 @@ func isTerminal(out io.Writer) bool {
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
 }
 
-// step tells that one of the steps is done. It may be called by many goroutines at once.
+// step records one finished step. It may be called concurrently.
 func (b *bar) step() {
 	if b.out == nil {
 		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	b.done++
 	if filled := b.done * columns / b.steps; filled > b.shown {
 		b.shown = filled
@@ -51,7 +52,7 @@ func (b *bar) step() {
 	}
 }
 
-// clear takes the bar off the terminal.
+// clear erases the bar.
 func (b *bar) clear() {
 	if b.out != nil {
 		fmt.Fprint(b.out, "\r\x1b[K")

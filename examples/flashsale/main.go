@@ -1,7 +1,7 @@
-// Flashsale sells a stock to more buyers than there are pieces, on eight instances of a shop, each a process of its own:
-// without a lock, with one lock for the whole shop, and with a lock per article (SKU).
+// Flashsale sells a limited stock to too many buyers, on eight processes of a shop: without a lock,
+// with one lock for the whole shop, and with a lock per article (SKU).
 //
-//	go run ./examples/flashsale                        on a Redis inside the program
+//	go run ./examples/flashsale                        on an embedded Redis
 //	go run ./examples/flashsale -redis localhost:6379  on a real one
 package main
 
@@ -18,7 +18,7 @@ import (
 func main() {
 	demo.Child(instance)
 	demo.Main(func(ctx context.Context, out io.Writer, redisAddr string) error {
-		return run(ctx, out, redisAddr, rush)
+		return run(ctx, out, redisAddr, fullSale)
 	})
 }
 
@@ -30,18 +30,20 @@ func run(ctx context.Context, out io.Writer, redisAddr string, p plan) error {
 	defer s.close()
 
 	fmt.Fprintf(out, "%d buyers ask for %d pieces each; the shop has %d pieces of each of %d articles, and %d instances.\n\n",
-		p.buyers, p.wishes, p.pieces, p.articles, p.instances)
+		p.buyers, p.purchases, p.pieces, p.articles, p.instances)
+
 	var results []result
-	for _, way := range ways {
+	for _, route := range routes {
 		if err := s.restock(ctx); err != nil {
 			return err
 		}
-		r, err := s.sell(ctx, way, newBar(out, way.name, p.requests()))
+		r, err := s.sell(ctx, route, newBar(out, route.name, p.requests()))
 		if err != nil {
 			return err
 		}
 		results = append(results, r)
 	}
+
 	report(out, results, p.stock())
 	return nil
 }
@@ -54,8 +56,8 @@ func report(out io.Writer, results []result, stock int) {
 		if over := r.sold - stock; over != 0 {
 			accuracy = fmt.Sprintf("oversold by %d", over)
 		}
-		fmt.Fprintf(table, "%s\t%d of %d\t%s\t%v\t%v\t%.0f\n", r.way.name, r.sold, stock, accuracy,
-			rounded(r.mean()), rounded(r.quantile(0.99)), float64(len(r.took))/r.lasted.Seconds())
+		fmt.Fprintf(table, "%s\t%d of %d\t%s\t%v\t%v\t%.0f\n", r.route.name, r.sold, stock, accuracy,
+			rounded(r.mean()), rounded(r.quantile(0.99)), float64(len(r.latencies))/r.elapsed.Seconds())
 	}
 	table.Flush()
 }

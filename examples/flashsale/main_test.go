@@ -17,13 +17,13 @@ func TestMain(m *testing.M) {
 	leakcheck.Main(m)
 }
 
-func TestOnEmbeddedRedis(t *testing.T) { expect(t, "") }
+func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
 
-func TestOnRealRedis(t *testing.T) { expect(t, redistest.Start(t).Addr()) }
+func TestRun_RealRedis(t *testing.T) { checkOutput(t, redistest.Start(t).Addr()) }
 
-func expect(t *testing.T, addr string) {
+func checkOutput(t *testing.T, addr string) {
 	var out bytes.Buffer
-	small := plan{instances: 3, buyers: 30, wishes: 2, articles: 5, pieces: 4}
+	small := plan{instances: 3, buyers: 30, purchases: 2, articles: 5, pieces: 4}
 	err := demo.Run(t.Context(), &out, addr, func(ctx context.Context, out io.Writer, addr string) error { return run(ctx, out, addr, small) })
 	if err != nil {
 		t.Fatal(err)
@@ -35,7 +35,7 @@ func expect(t *testing.T, addr string) {
 		}
 	}
 	if bytes.ContainsRune(out.Bytes(), '\r') {
-		t.Error("a bar was drawn where there is no terminal")
+		t.Error("a bar was drawn without a terminal")
 	}
 }
 

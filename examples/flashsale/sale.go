@@ -19,22 +19,22 @@ import (
 type plan struct {
 	instances int
 	buyers    int
-	wishes    int // articles that each buyer wants a piece of
+	purchases int // how many articles each buyer wants one piece of
 	articles  int
 	pieces    int // of each article
 }
 
-var rush = plan{instances: 8, buyers: 100, wishes: 5, articles: 20, pieces: 10}
+var fullSale = plan{instances: 8, buyers: 100, purchases: 5, articles: 20, pieces: 10}
 
-func (p plan) requests() int { return p.buyers * p.wishes }
+func (p plan) requests() int { return p.buyers * p.purchases }
 func (p plan) stock() int    { return p.articles * p.pieces }
 
-// way is a route of the shop.
-type way struct{ name, path string }
+// route is one of the shop's ways to lock.
+type route struct{ name, path string }
 
-var ways = []way{{"none", "/unlocked/"}, {"per shop", "/shop/"}, {"per SKU", "/sku/"}}
+var routes = []route{{"none", "/unlocked/"}, {"per shop", "/shop/"}, {"per SKU", "/sku/"}}
 
-// sale is the shop's instances, seen by their buyers.
+// sale is the buyers' side: it starts the shop's instances and sends them requests.
 type sale struct {
 	plan
 	rdb       *redis.Client
@@ -56,6 +56,7 @@ func open(redisAddr string, p plan) (*sale, error) {
 		}
 		s.processes = append(s.processes, process)
 	}
+
 	for _, process := range s.processes {
 		addr, err := process.Line()
 		if err != nil {
@@ -79,40 +80,41 @@ func (p plan) sku(n int) string { return fmt.Sprintf("article-%d", n%p.articles)
 
 func (s *sale) restock(ctx context.Context) error {
 	for n := range s.articles {
-		if err := s.rdb.Set(ctx, stockKey(s.sku(n)), s.pieces, keep).Err(); err != nil {
+		if err := s.rdb.Set(ctx, stockKey(s.sku(n)), s.pieces, stockTTL).Err(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// result is what a sale has brought.
+// result is the outcome of a sale on one route.
 type result struct {
-	way    way
-	sold   int
-	took   []time.Duration // of each request, sorted
-	lasted time.Duration
+	route     route
+	sold      int
+	latencies []time.Duration // of each request, sorted
+	elapsed   time.Duration
 }
 
-// sell has all buyers buy at once, each at another instance with every article.
-func (s *sale) sell(ctx context.Context, way way, bar *bar) (result, error) {
+// sell runs all buyers at once. Each sends every purchase to a different instance.
+func (s *sale) sell(ctx context.Context, route route, bar *bar) (result, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	took := make([]time.Duration, s.requests())
+
+	latencies := make([]time.Duration, s.requests())
 	var sold atomic.Int64
 	var wg sync.WaitGroup
 	start := time.Now()
 	for buyer := range s.buyers {
 		wg.Go(func() {
-			for wish := range s.wishes {
-				url := s.urls[(buyer+wish)%s.instances] + way.path + s.sku(buyer+wish*s.articles/s.wishes)
+			for n := range s.purchases {
+				url := s.urls[(buyer+n)%s.instances] + route.path + s.sku(buyer+n*s.articles/s.purchases)
 				sent := time.Now()
 				got, err := s.buy(ctx, url)
 				if err != nil {
 					cancel(err)
 					return
 				}
-				took[buyer*s.wishes+wish] = time.Since(sent)
+				latencies[buyer*s.purchases+n] = time.Since(sent)
 				if got {
 					sold.Add(1)
 				}
@@ -122,11 +124,12 @@ func (s *sale) sell(ctx context.Context, way way, bar *bar) (result, error) {
 	}
 	wg.Wait()
 	bar.clear()
-	slices.Sort(took)
-	return result{way, int(sold.Load()), took, time.Since(start)}, context.Cause(ctx)
+
+	slices.Sort(latencies)
+	return result{route, int(sold.Load()), latencies, time.Since(start)}, context.Cause(ctx)
 }
 
-// buy tells whether a piece was sold.
+// buy reports whether a piece was sold.
 func (s *sale) buy(ctx context.Context, url string) (bool, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
 	if err != nil {
@@ -137,6 +140,7 @@ func (s *sale) buy(ctx context.Context, url string) (bool, error) {
 		return false, err
 	}
 	resp.Body.Close()
+
 	if resp.StatusCode != http.StatusOK && resp.StatusCode != http.StatusGone {
 		return false, fmt.Errorf("POST %s: %s", url, resp.Status)
 	}
@@ -145,10 +149,12 @@ func (s *sale) buy(ctx context.Context, url string) (bool, error) {
 
 func (r result) mean() time.Duration {
 	var sum time.Duration
-	for _, d := range r.took {
+	for _, d := range r.latencies {
 		sum += d
 	}
-	return sum / time.Duration(len(r.took))
+	return sum / time.Duration(len(r.latencies))
 }
 
-func (r result) quantile(q float64) time.Duration { return r.took[int(q*float64(len(r.took)-1))] }
+func (r result) quantile(q float64) time.Duration {
+	return r.latencies[int(q*float64(len(r.latencies)-1))]
+}

@@ -32,6 +32,7 @@ func instance(ctx context.Context, out io.Writer, args []string) error {
 		return err
 	}
 	fmt.Fprintln(out, listener.Addr())
+
 	server := &http.Server{Handler: shop(rdb), ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
@@ -40,24 +41,25 @@ func instance(ctx context.Context, out io.Writer, args []string) error {
 	return nil
 }
 
-// shop has three routes that differ in nothing but their lock.
+// shop has three routes that differ only in their lock.
 func shop(rdb *redis.Client) http.Handler {
 	gin.SetMode(gin.ReleaseMode)
 	r := gin.New()
 	r.Use(gin.Recovery())
 	buy := func(c *gin.Context) { buy(c, rdb) }
 	wait := ginlock.WithAcquire(core.WithWait(time.Minute))
+
 	r.POST("/unlocked/:sku", buy)
 	r.POST("/shop/:sku", ginlock.By(theShop, wait), buy)
 	r.POST("/sku/:sku", ginlock.ByParam("sku", wait), buy)
 	return r
 }
 
-// theShop is one key for all articles.
+// theShop returns the same key for all articles.
 func theShop(*gin.Context) (string, error) { return "shop:1", nil }
 
-// buy sells one piece: it reads the stock, takes the money, and writes what is left, as a service does whose stock
-// stands in another's API. Nothing here but the lock of the route keeps two buyers from reading the same number.
+// buy sells one piece. It reads the stock, takes the payment and writes the new stock, like a service
+// whose stock is behind another API. Only the route's lock stops two buyers from reading the same number.
 func buy(c *gin.Context, rdb *redis.Client) {
 	ctx, stock := c.Request.Context(), stockKey(c.Param("sku"))
 	left, err := rdb.Get(ctx, stock).Int()
@@ -69,8 +71,9 @@ func buy(c *gin.Context, rdb *redis.Client) {
 		c.Status(http.StatusGone)
 		return
 	}
-	time.Sleep(payment)
-	if err := rdb.Set(ctx, stock, left-1, keep).Err(); err != nil {
+
+	time.Sleep(paymentTime)
+	if err := rdb.Set(ctx, stock, left-1, stockTTL).Err(); err != nil {
 		_ = c.AbortWithError(http.StatusServiceUnavailable, err)
 		return
 	}
@@ -78,9 +81,9 @@ func buy(c *gin.Context, rdb *redis.Client) {
 }
 
 const (
-	payment = 10 * time.Millisecond
-	prefix  = "flashsale:"
-	keep    = 10 * time.Minute // of what stands in Redis
+	paymentTime = 10 * time.Millisecond
+	prefix      = "flashsale:"
+	stockTTL    = 10 * time.Minute
 )
 
 func stockKey(sku string) string { return prefix + "stock:" + sku }

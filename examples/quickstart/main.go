@@ -1,9 +1,9 @@
-// Quickstart: a gin service in which one line keeps an order from being paid twice, and another gives a repeated
-// submission the answer to the first.
+// Quickstart is a gin service in which one line rejects concurrent payments of an order, and another
+// replays the response to a repeated submission.
 //
-//	go run ./examples/quickstart                        on a Redis inside the program, posting to itself
+//	go run ./examples/quickstart                        on an embedded Redis, sending requests to itself
 //	go run ./examples/quickstart -redis localhost:6379  the same on a real one
-//	go run ./examples/quickstart -serve :8080           stays up, for curl
+//	go run ./examples/quickstart -serve :8080           stay up, for curl
 package main
 
 import (
@@ -28,7 +28,7 @@ import (
 	"github.com/latchkit/latchkit/ginlock"
 )
 
-var serve = flag.String("serve", "", "stay up on this `address`, such as :8080, instead of posting to itself")
+var serve = flag.String("serve", "", "stay up on this `address`, such as :8080, instead of sending requests to itself")
 
 func main() { demo.Main(run) }
 
@@ -36,9 +36,9 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
 	defer rdb.Close()
 
-	prefix := "quickstart:" // nothing of yours, on a real Redis
+	prefix := "quickstart:" // avoids your own keys on a real Redis
 	if *serve == "" {
-		prefix += time.Now().Format("150405.000000:") // nor what an earlier run has paid
+		prefix += time.Now().Format("150405.000000:") // and the cooldowns of an earlier run
 	}
 	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix))
 	if err != nil {
@@ -49,6 +49,7 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 		defer cancel()
 		locks.Close(ctx)
 	}()
+
 	core.SetDefault(locks)
 	defer core.SetDefault(nil)
 
@@ -64,17 +65,18 @@ func service() http.Handler {
 	r := gin.New()
 	r.Use(gin.Recovery())
 
-	// One payment of an order at a time, on all machines that share the Redis, and none again within a minute of one that
-	// succeeded.
+	// One payment of an order runs at a time, on all machines that share the Redis. After a success,
+	// further ones are rejected for a minute. examples/payments also survives crashes.
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithCooldown(time.Minute)), pay)
 
-	// One order for each Idempotency-Key of a customer: who sends the same again is given the first answer, for a day.
+	// Each Idempotency-Key of a customer creates one order. For a day, a retry gets the first response.
 	r.POST("/orders", ginlock.By(ginlock.Join(customer, ginlock.Header("Idempotency-Key")),
 		ginlock.WithReplay(24*time.Hour), ginlock.WithAcquire(core.WithWait(10*time.Second))), create)
 	return r
 }
 
-// customer stands for who is logged in. Without it a stranger who knows the key would be given the answer.
+// customer stands for the authenticated user. Without it, a stranger who knows an idempotency key
+// would get its response.
 func customer(*gin.Context) (string, error) { return "customer:7", nil }
 
 // pay stands for a call to a payment provider.
@@ -82,17 +84,17 @@ func pay(c *gin.Context) {
 	select {
 	case <-time.After(200 * time.Millisecond):
 		c.JSON(http.StatusOK, gin.H{"order": c.Param("order"), "paid": true})
-	case <-c.Request.Context().Done(): // the client's end, or the lease's
+	case <-c.Request.Context().Done(): // the client has gone, or the lock was lost
 		c.AbortWithStatus(http.StatusServiceUnavailable)
 	}
 }
 
-var latest atomic.Int64 // order's number
+var lastOrder atomic.Int64
 
-// create stands for a row in the database.
+// create stands for inserting a row.
 func create(c *gin.Context) {
 	time.Sleep(200 * time.Millisecond)
-	c.JSON(http.StatusCreated, gin.H{"order": latest.Add(1)})
+	c.JSON(http.StatusCreated, gin.H{"order": lastOrder.Add(1)})
 }
 
 func stayUp(ctx context.Context, out io.Writer, handler http.Handler, addr string) error {
@@ -105,18 +107,18 @@ func stayUp(ctx context.Context, out io.Writer, handler http.Handler, addr strin
 	fmt.Fprintf(out, "  curl -i -X POST localhost:%d/orders/42/pay\n\nOrder twice with one key:\n\n", port)
 	fmt.Fprintf(out, "  curl -i -X POST -H 'Idempotency-Key: 8e03978e' localhost:%d/orders\n\n", port)
 
-	// With the limit, a client that sends slowly does not keep the order from others.
+	// The timeouts keep a slow client from holding an order's lock for long.
 	server := &http.Server{Handler: handler, ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
 	ended := make(chan error, 1)
 	context.AfterFunc(ctx, func() { ended <- server.Shutdown(context.WithoutCancel(ctx)) })
 	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
 		return err
 	}
-	return <-ended // requests in flight have their answers, and only then the locks are closed
+	return <-ended // the locks are closed only after the running requests have finished
 }
 
 // demonstrate posts 50 payments of order 42 and one each of 20 others, all at once, and then 50 times the same new order. It
-// says what became of them.
+// prints the responses.
 func demonstrate(out io.Writer, handler http.Handler) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -142,58 +144,62 @@ func demonstrate(out io.Writer, handler http.Handler) error {
 	return report(out, payments[:50], payments[50:], created)
 }
 
-// answer is what came back for one submission.
-type answer struct {
+// reply is the response to one submission.
+type reply struct {
 	status int
 	body   string
 }
 
-// postAll posts to all paths at once, with one Idempotency-Key, and returns the answers in their order.
-func postAll(url string, paths []string) ([]answer, error) {
-	answers, failures := make([]answer, len(paths)), make([]error, len(paths))
+// postAll posts to all paths at once, with one Idempotency-Key, and returns the responses in the same order.
+func postAll(url string, paths []string) ([]reply, error) {
+	replies, failures := make([]reply, len(paths)), make([]error, len(paths))
 	var all sync.WaitGroup
 	for i, path := range paths {
-		all.Go(func() { answers[i], failures[i] = post(url + path) })
+		all.Go(func() { replies[i], failures[i] = post(url + path) })
 	}
 	all.Wait()
-	return answers, errors.Join(failures...)
+	return replies, errors.Join(failures...)
 }
 
-func post(url string) (answer, error) {
+func post(url string) (reply, error) {
 	request, err := http.NewRequest(http.MethodPost, url, nil)
 	if err != nil {
-		return answer{}, err
+		return reply{}, err
 	}
 	request.Header.Set("Idempotency-Key", "8e03978e-40d5-43e8-bc93-6894a57f9324")
+
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return answer{}, err
+		return reply{}, err
 	}
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
-	return answer{response.StatusCode, string(body)}, err
+	return reply{response.StatusCode, string(body)}, err
 }
 
-func report(out io.Writer, payments, others, created []answer) error {
+func report(out io.Writer, payments, others, created []reply) error {
 	handled, refused := count(payments, http.StatusOK), count(payments, http.StatusConflict)
 	paid := count(others, http.StatusOK)
+
 	table := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "submissions\tsent\tanswers")
+	fmt.Fprintln(table, "submissions\tsent\tresponses")
 	fmt.Fprintf(table, "order 42, all at once\t%d\t%d × 200 OK, %d × 409 Conflict\n", len(payments), handled, refused)
 	fmt.Fprintf(table, "20 other orders\t%d\t%d × 200 OK\n", len(others), paid)
 	fmt.Fprintf(table, "a new order, with one Idempotency-Key\t%d\t%d × 201 Created, all of them %s\n", len(created),
 		count(created, http.StatusCreated), created[0].body)
 	table.Flush()
 	fmt.Fprintf(out, "\norder 42: %d handled, %d refused; other orders: %d handled\n", handled, refused, paid)
-	same := !slices.ContainsFunc(created, func(a answer) bool { return a != created[0] })
-	if handled+refused+paid != len(payments)+len(others) || created[0].status != http.StatusCreated || !same {
-		return errors.New("some submissions were answered otherwise")
+
+	same := !slices.ContainsFunc(created, func(a reply) bool { return a != created[0] })
+	allCounted := handled+refused+paid == len(payments)+len(others)
+	if !allCounted || !same || created[0].status != http.StatusCreated {
+		return errors.New("some submissions got an unexpected response")
 	}
 	return nil
 }
 
-func count(answers []answer, status int) (n int) {
-	for _, a := range answers {
+func count(replies []reply, status int) (n int) {
+	for _, a := range replies {
 		if a.status == status {
 			n++
 		}

@@ -16,16 +16,16 @@ import (
 
 const want = "order 42: 1 handled, 49 refused; other orders: 20 handled"
 
-func TestOnEmbeddedRedis(t *testing.T) { expect(t, "") }
+func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
 
-// Twice, since what the first run has paid would be refused for a minute.
-func TestOnRealRedis(t *testing.T) {
+// The second run must not meet the first one's cooldowns.
+func TestRun_RealRedis(t *testing.T) {
 	addr := redistest.Start(t).Addr()
-	expect(t, addr)
-	expect(t, addr)
+	checkOutput(t, addr)
+	checkOutput(t, addr)
 }
 
-func expect(t *testing.T, addr string) {
+func checkOutput(t *testing.T, addr string) {
 	var out bytes.Buffer
 	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
 		t.Fatal(err)
@@ -36,25 +36,25 @@ func expect(t *testing.T, addr string) {
 	}
 }
 
-// A payment that is under way when the program is to end is answered as usual, and then remembered.
-func TestTheEndOfTheServer(t *testing.T) {
+// A payment that is running at shutdown gets its response, and its cooldown is stored.
+func TestRun_GracefulShutdown(t *testing.T) {
 	rdb := redistest.Start(t).Client()
 	*serve = "127.0.0.1:0"
 	defer func() { *serve = "" }()
 	ctx, end := context.WithCancel(t.Context())
 	defer end()
-	said, out := io.Pipe()
+	printed, out := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
 		ended <- run(ctx, out, rdb.Options().Addr)
 		out.Close()
 	}()
 	var addr string
-	if _, err := fmt.Fscanf(said, "Listening on %s", &addr); err != nil {
+	if _, err := fmt.Fscanf(printed, "Listening on %s", &addr); err != nil {
 		t.Fatal(err)
 	}
-	go io.Copy(io.Discard, said)
-	paid := make(chan answer, 1)
+	go io.Copy(io.Discard, printed)
+	paid := make(chan reply, 1)
 	go func() {
 		a, err := post("http://" + strings.TrimSuffix(addr, ".") + "/orders/42/pay")
 		if err != nil {
@@ -64,7 +64,7 @@ func TestTheEndOfTheServer(t *testing.T) {
 	}()
 	for deadline := time.Now().Add(10 * time.Second); rdb.Exists(t.Context(), "quickstart:order:42").Val() == 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("the payment does not begin")
+			t.Fatal("the payment did not start")
 		}
 	}
 	end()

@@ -1,4 +1,4 @@
-// Package demo is what the examples share: a Redis to run on, and more processes of the same program.
+// Package demo has what the examples share: a Redis to run on, and child processes of the same program.
 package demo
 
 import (
@@ -14,11 +14,12 @@ import (
 	"github.com/latchkit/latchkit/examples/embedded"
 )
 
-// Main is the main function of an example. It adds the flag -redis to those of the program, parses them, and calls run
-// under a context that ends with an interrupt or a SIGTERM.
+// Main is the main function of an example. It adds the flag -redis, parses the flags, and calls
+// run with a context that SIGINT or SIGTERM cancels.
 func Main(run func(ctx context.Context, out io.Writer, redisAddr string) error) {
-	addr := flag.String("redis", "", "`host:port` of a Redis; one inside the program unless set")
+	addr := flag.String("redis", "", "`host:port` of a Redis; an embedded one unless set")
 	flag.Parse()
+
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := Run(ctx, os.Stdout, *addr, run); err != nil {
@@ -27,7 +28,7 @@ func Main(run func(ctx context.Context, out io.Writer, redisAddr string) error) 
 	}
 }
 
-// Run calls run with the address of a Redis: redisAddr, or one inside the program if it is empty.
+// Run calls run with redisAddr, or with the address of an embedded Redis if that is empty.
 func Run(ctx context.Context, out io.Writer, redisAddr string, run func(context.Context, io.Writer, string) error) error {
 	if redisAddr == "" {
 		addr, stop, err := embedded.Start()

@@ -11,10 +11,10 @@ import (
 	"time"
 )
 
-// argsVariable tells a process that it was started by Start, and with what.
+// argsVariable is the environment variable in which Start passes the arguments to a child.
 const argsVariable = "LATCHKIT_DEMO_PROCESS"
 
-// Process is one more process of this program, as another machine would run it.
+// Process is a child process of this program. It stands for an instance on another machine.
 type Process struct {
 	cmd    *exec.Cmd
 	stdin  io.Closer
@@ -22,19 +22,21 @@ type Process struct {
 	lines  *bufio.Scanner
 }
 
-// Start starts this program again. There, [Child] runs with args, none of which may contain a newline. What it writes to
-// stderr goes to this one's.
+// Start starts this program again. In the new process [Child] runs with args, none of which may
+// contain a newline. The child shares this process's standard error.
 func Start(args ...string) (*Process, error) {
 	program, err := os.Executable()
 	if err != nil {
 		return nil, err
 	}
-	// A pipe of our own can be read to its end when the process has gone; one of exec's is closed then.
+
+	// Unlike StdoutPipe, a pipe of our own can still be read after the process has exited.
 	read, write, err := os.Pipe()
 	if err != nil {
 		return nil, err
 	}
 	defer write.Close()
+
 	cmd := exec.Command(program)
 	cmd.Env = append(os.Environ(), argsVariable+"="+strings.Join(args, "\n"))
 	cmd.Stdout, cmd.Stderr = write, os.Stderr
@@ -49,7 +51,8 @@ func Start(args ...string) (*Process, error) {
 	return &Process{cmd, stdin, read, bufio.NewScanner(read)}, nil
 }
 
-// Line returns the next line that the process has written, and io.EOF after the last. One caller at a time.
+// Line returns the next line of the process's output, and io.EOF after the last. It must not be
+// called concurrently.
 func (p *Process) Line() (string, error) {
 	if p.lines.Scan() {
 		return p.lines.Text(), nil
@@ -61,31 +64,33 @@ func (p *Process) Line() (string, error) {
 	return "", io.EOF
 }
 
-// Stop asks the process to end and waits until it has: 10 s, and then kills it. What it has written can still be read.
+// Stop asks the process to exit and waits for it, killing it after 10 s. Its output can still be read.
 func (p *Process) Stop() error {
 	defer time.AfterFunc(10*time.Second, func() { _ = p.cmd.Process.Kill() }).Stop()
 	_ = p.stdin.Close()
 	return p.cmd.Wait()
 }
 
-// Kill ends the process at once, as a power cut would, and waits until it is gone.
+// Kill ends the process at once, as a power cut would, and waits for it.
 func (p *Process) Kill() {
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()
 }
 
-// Child runs serve and exits if this process was started by [Start]; otherwise it does nothing. It stands first in main,
-// and in TestMain. The context of serve ends when the parent asks for it, or has died.
+// Child runs serve and exits if this process was started by [Start]; otherwise it does nothing. Call
+// it first in main and in TestMain. The context of serve ends when the parent calls Stop or dies.
 func Child(serve func(ctx context.Context, out io.Writer, args []string) error) {
 	text, ok := os.LookupEnv(argsVariable)
 	if !ok {
 		return
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin) // it ends with the parent, however that ends
+		_, _ = io.Copy(io.Discard, os.Stdin) // returns when the parent closes the pipe or dies
 		cancel()
 	}()
+
 	if err := serve(ctx, os.Stdout, strings.Split(text, "\n")); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

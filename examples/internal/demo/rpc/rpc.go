@@ -1,4 +1,5 @@
-// Package rpc makes gRPC methods of functions from text to text, so that the examples need no generated code.
+// Package rpc serves functions from string to string as gRPC methods, so that the examples need no
+// generated code.
 package rpc
 
 import (
@@ -9,7 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
-// Register has server answer fullMethod, such as "/shop.Orders/Pay", with handle. It is what protoc would have made of
+// Register serves fullMethod, such as "/shop.Orders/Pay", with handle. It does what protoc generates for
 //
 //	service Orders { rpc Pay(google.protobuf.StringValue) returns (google.protobuf.StringValue); }
 //
@@ -20,6 +21,7 @@ func Register(server *grpc.Server, fullMethod string, handle func(ctx context.Co
 		reply, err := handle(ctx, req.(*wrapperspb.StringValue).Value)
 		return wrapperspb.String(reply), err
 	}
+
 	server.RegisterService(&grpc.ServiceDesc{
 		ServiceName: service,
 		HandlerType: (*any)(nil),
