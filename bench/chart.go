@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,91 +10,139 @@ import (
 	"strings"
 )
 
-// The chart of the README: what a lock and its release take with each library, in three situations.
-var (
-	charted    = []string{oursName, rueidisName, redislockName, redsyncName}
-	situations = []struct{ scenario, title string }{
-		{"many", "128 goroutines, a key each"}, {"hot", "64 goroutines, one key"}, {"one", "One goroutine"},
-	}
-)
+// panel is one comparison in the README's chart.
+type panel struct {
+	scenario, label string // as in bench.txt
+	unit            string
+	title, subtitle string
+}
 
-// theme has the colours of a chart. GitHub shows each reader the one that he can read.
-type theme struct{ name, text, quiet, bar, ours string }
+var panels = []panel{
+	{"distant", "1000 a second", unitP50, "Redis 1 ms away, 1,000 requests/s", "median of a lock and its release"},
+	{"contended", "1 ms of work", unitTime, "One key, 32 callers, 1 ms of work", "time per grant"},
+	{"contended", "10 ms of work", unitP99Wait, "One key, 32 callers, 10 ms of work", "p99 wait for the lock"},
+	{"free", "1 goroutine", unitTime, "Free keys, 1 goroutine", "wall time per lock"},
+	{"free", "8 goroutines", unitTime, "Free keys, 8 goroutines", "wall time per lock"},
+	{"free", "128 goroutines", unitTime, "Free keys, 128 goroutines", "wall time per lock"},
+}
+
+// theme has the colors of a chart. GitHub picks the one that matches the reader's setting.
+type theme struct{ name, text, muted, bar, latchkitBar string }
 
 var themes = []theme{
 	{"light", "#1f2328", "#59636e", "#c5cdd6", "#0969da"},
 	{"dark", "#f0f6fc", "#9198a1", "#4a525c", "#4493f8"},
 }
 
-// drawCharts draws the file bench.txt of a folder, and leaves the pictures beside it.
-func drawCharts(folder string) error {
-	lines, err := os.ReadFile(filepath.Join(folder, "bench.txt"))
+// The layout, in pixels.
+const (
+	panelsPerRow = 3
+	namesWidth   = 90
+	panelWidth   = 270
+	panelHeight  = 160
+	titleHeight  = 46
+	barPitch     = 25
+	longestBar   = 180
+)
+
+// drawCharts draws the bench.txt of a folder, and writes the pictures beside it.
+func drawCharts(dir string) error {
+	samples, err := os.ReadFile(filepath.Join(dir, "bench.txt"))
 	if err != nil {
 		return err
 	}
 	for _, th := range themes {
-		if err := os.WriteFile(filepath.Join(folder, "comparison-"+th.name+".svg"), []byte(chart(string(lines), th)), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "comparison-"+th.name+".svg"), []byte(chart(string(samples), th)), 0o644); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// chart is an SVG with a row for each library and a column for each situation, whose longest bar fills it.
-func chart(lines string, th theme) string {
-	const left, column, row, top, full = 100, 250, 26, 48, 170
-	var svg strings.Builder
-	text := func(x, y int, colour, weight, s string) {
-		fmt.Fprintf(&svg, `<text x="%d" y="%d" fill="%s" font-weight="%s">%s</text>`+"\n", x, y, colour, weight, s)
-	}
-	fmt.Fprintf(&svg, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="system-ui, sans-serif" font-size="13">`+"\n",
-		left+column*len(situations), top+row*len(charted)+30)
-	for r, peer := range charted {
-		colour, weight := th.text, "400"
-		if peer == oursName {
-			weight = "600"
-		}
-		text(0, top+row*r+13, colour, weight, peer)
-	}
-	for c, s := range situations {
-		x, times := left+column*c, make([]float64, len(charted))
-		text(x, 20, th.text, "600", s.title)
-		for r, peer := range charted {
-			times[r] = median(timesOf(lines, s.scenario, peer))
-		}
-		for r, peer := range charted {
-			colour, y := th.bar, top+row*r
-			if peer == oursName {
-				colour = th.ours
+// canvas builds an SVG.
+type canvas struct {
+	strings.Builder
+	theme
+}
+
+func chart(samples string, th theme) string {
+	c := &canvas{theme: th}
+	height := panelHeight * ((len(panels) + panelsPerRow - 1) / panelsPerRow)
+	fmt.Fprintf(c, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="system-ui, sans-serif" font-size="13">`+"\n",
+		namesWidth+panelWidth*panelsPerRow, height+20)
+
+	for i, p := range panels {
+		column, top := i%panelsPerRow, i/panelsPerRow*panelHeight
+		if column == 0 {
+			for row, name := range libraries {
+				c.write(0, top+titleHeight+row*barPitch+13, th.text, name == latchkitName, name)
 			}
-			width := max(2, int(full*times[r]/max(slices.Max(times), 1)))
-			fmt.Fprintf(&svg, `<rect x="%d" y="%d" width="%d" height="18" rx="3" fill="%s"/>`+"\n", x, y, width, colour)
-			text(x+width+6, y+13, th.text, "400", micros(times[r]))
+		}
+		c.drawPanel(namesWidth+column*panelWidth, top, p, samples)
+	}
+
+	c.write(namesWidth, height+10, th.muted, false, "Shorter is better. Each panel has its own scale.")
+	return c.String() + "</svg>\n"
+}
+
+func (c *canvas) drawPanel(left, top int, p panel, samples string) {
+	c.write(left, top+16, c.text, true, p.title)
+	c.write(left, top+34, c.muted, false, p.subtitle)
+
+	nanos, longest := make([]float64, len(libraries)), 0.0
+	for row, name := range libraries {
+		nanos[row] = median(valuesOf(samples, benchmarkName(p.scenario, p.label, name), p.unit))
+		if p.unit != unitTime {
+			nanos[row] *= 1e6
+		}
+		if nanos[row] > longest {
+			longest = nanos[row]
 		}
 	}
-	text(left, top+row*len(charted)+20, th.quiet, "400", "Time of a lock and its release: shorter is better. Each column has a scale of its own.")
-	return svg.String() + "</svg>\n"
-}
 
-func micros(us float64) string {
-	switch {
-	case us <= 0:
-		return "–" // unmeasured
-	case us < 10:
-		return fmt.Sprintf("%.1f µs", us)
+	for row, name := range libraries {
+		y := top + titleHeight + row*barPitch
+		if math.IsNaN(nanos[row]) {
+			c.write(left, y+13, c.muted, false, "not measured")
+			continue
+		}
+
+		color := c.bar
+		if name == latchkitName {
+			color = c.latchkitBar
+		}
+		width := max(2, int(longestBar*nanos[row]/longest))
+		fmt.Fprintf(c, `<rect x="%d" y="%d" width="%d" height="18" rx="3" fill="%s"/>`+"\n", left, y, width, color)
+		c.write(left+width+6, y+13, c.text, false, formatNanos(nanos[row]))
 	}
-	return fmt.Sprintf("%.0f µs", us)
 }
 
-// timesOf are those of a contender's turns in a scenario, in µs for a lock and its release.
-func timesOf(lines, scenario, peer string) (times []float64) {
-	for line := range strings.Lines(lines) {
+func (c *canvas) write(x, y int, color string, bold bool, text string) {
+	weight := 400
+	if bold {
+		weight = 600
+	}
+	fmt.Fprintf(c, `<text x="%d" y="%d" fill="%s" font-weight="%d">%s</text>`+"\n", x, y, color, weight, text)
+}
+
+func formatNanos(nanos float64) string {
+	if nanos >= 1e6 {
+		return number(nanos/1e6) + " ms"
+	}
+	return number(nanos/1e3) + " µs"
+}
+
+// valuesOf returns the figure with the given unit from each of a benchmark's lines.
+func valuesOf(samples, benchmark, unit string) (values []float64) {
+	for line := range strings.Lines(samples) {
 		fields := strings.Fields(line)
-		if len(fields) > 3 && fields[0] == "Benchmark"+scenario+"/peer="+peer {
-			if ns, err := strconv.ParseFloat(fields[2], 64); err == nil {
-				times = append(times, ns/1000)
-			}
+		i := slices.Index(fields, unit)
+		if i < 1 || fields[0] != benchmark {
+			continue
+		}
+		if value, err := strconv.ParseFloat(fields[i-1], 64); err == nil {
+			values = append(values, value)
 		}
 	}
-	return times
+	return values
 }

@@ -1,8 +1,8 @@
 package main
 
 import (
-	"bufio"
 	"context"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -11,72 +11,73 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// counters are what a server has counted since its start.
+// counters are what Redis servers have counted since their start.
 type counters struct {
-	calls   float64 // commands, those that scripts ran included
-	scripts float64 // EVALSHA and EVAL
-	usec    float64 // inside of scripts
-	in, out float64 // bytes
-	cpu     time.Duration
+	Commands float64 // including those that scripts ran
+	Scripts  float64
+	Bytes    float64 // received and sent
+	CPU      time.Duration
 }
 
-// ask reads the counters of all servers.
-func ask(servers ...*redis.Client) (c counters) {
-	for _, s := range servers {
-		text, err := s.Info(context.Background(), "commandstats", "stats", "cpu").Result()
+func readCounters(servers []*redis.Client) (c counters) {
+	for _, server := range servers {
+		info, err := server.Info(context.Background(), "commandstats", "stats", "cpu").Result()
 		check(err)
-		c.read(text)
+		c.addInfo(info)
 	}
 	return c
 }
 
-func (c *counters) read(info string) {
-	for lines := bufio.NewScanner(strings.NewReader(info)); lines.Scan(); {
-		name, value, _ := strings.Cut(lines.Text(), ":")
+func (c *counters) addInfo(info string) {
+	for line := range strings.Lines(info) {
+		name, value, _ := strings.Cut(line, ":")
 		switch name {
-		case "total_net_input_bytes":
-			c.in += number(value)
-		case "total_net_output_bytes":
-			c.out += number(value)
+		case "total_net_input_bytes", "total_net_output_bytes":
+			c.Bytes += parseNumber(value)
 		case "used_cpu_sys", "used_cpu_user":
-			c.cpu += time.Duration(number(value) * float64(time.Second))
+			c.CPU += time.Duration(parseNumber(value) * float64(time.Second))
 		}
-		command, ok := strings.CutPrefix(name, "cmdstat_")
-		if !ok || command == "info" || strings.HasPrefix(command, "client") || command == "hello" {
+
+		command, isCommand := strings.CutPrefix(name, "cmdstat_")
+		isOverhead := command == "info" || command == "hello" || strings.HasPrefix(command, "client")
+		if !isCommand || isOverhead {
 			continue
 		}
-		calls, usec := stat(value, "calls"), stat(value, "usec")
-		c.calls += calls
+
+		calls, _, _ := strings.Cut(strings.TrimPrefix(value, "calls="), ",")
+		c.Commands += parseNumber(calls)
 		if command == "evalsha" || command == "eval" {
-			c.scripts += calls
-			c.usec += usec
+			c.Scripts += parseNumber(calls)
 		}
 	}
 }
 
-func stat(value, name string) float64 {
-	for _, field := range strings.Split(value, ",") {
-		if text, ok := strings.CutPrefix(field, name+"="); ok {
-			return number(text)
-		}
-	}
-	return 0
-}
-
-func number(text string) float64 {
-	n, _ := strconv.ParseFloat(strings.TrimSpace(text), 64)
+func parseNumber(text string) float64 {
+	n, err := strconv.ParseFloat(strings.TrimSpace(text), 64)
+	check(err)
 	return n
 }
 
-// since is what was counted after before.
 func (c counters) since(before counters) counters {
-	return counters{c.calls - before.calls, c.scripts - before.scripts, c.usec - before.usec, c.in - before.in,
-		c.out - before.out, c.cpu - before.cpu}
+	return counters{c.Commands - before.Commands, c.Scripts - before.Scripts, c.Bytes - before.Bytes, c.CPU - before.CPU}
 }
 
-// ownCPU is what this process has used.
-func ownCPU() time.Duration {
-	var u syscall.Rusage
-	check(syscall.Getrusage(syscall.RUSAGE_SELF, &u))
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+// processCPU returns the CPU time that this process has used.
+func processCPU() time.Duration {
+	var usage syscall.Rusage
+	check(syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}
+
+// liveMemory returns the bytes of this process's live heap and stacks.
+func liveMemory() float64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.GC() // the second collection empties sync.Pools
+	runtime.ReadMemStats(&stats)
+	return float64(stats.HeapAlloc + stats.StackInuse)
+}
+
+func percentOfCore(cpu, elapsed time.Duration) float64 {
+	return 100 * cpu.Seconds() / elapsed.Seconds()
 }

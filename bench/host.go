@@ -6,19 +6,17 @@ import (
 	"testing"
 )
 
-// host lets this program start servers with what is made for tests.
+// host implements as much of testing.TB as redistest needs to start servers outside a test.
 type host struct {
 	testing.TB
-	endings []func()
-	folders []string
+	cleanups []func()
+	folders  []string
 }
-
-func newHost() *host { return &host{} }
 
 func (h *host) Helper()          {}
 func (h *host) Name() string     { return "bench" }
 func (h *host) Failed() bool     { return false }
-func (h *host) Cleanup(f func()) { h.endings = append(h.endings, f) }
+func (h *host) Cleanup(f func()) { h.cleanups = append(h.cleanups, f) }
 
 func (h *host) Logf(format string, args ...any) { fmt.Fprintf(os.Stderr, format+"\n", args...) }
 
@@ -41,12 +39,12 @@ func (h *host) TempDir() string {
 	return dir
 }
 
-// close ends what was started, the latest first.
+// close runs the cleanups in reverse order, and removes the folders.
 func (h *host) close() {
-	for i := len(h.endings) - 1; i >= 0; i-- {
-		h.endings[i]()
+	for i := len(h.cleanups) - 1; i >= 0; i-- {
+		h.cleanups[i]()
 	}
-	h.endings = nil
+	h.cleanups = nil
 	for _, dir := range h.folders {
 		_ = os.RemoveAll(dir)
 	}

@@ -2,94 +2,72 @@ package main
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"runtime"
+	"strconv"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
 )
 
-// leases: what 10,000 leases cost that are held and renewed.
-func leases(s *stage) {
-	const many, renewed, watched = 10_000, 15 * time.Second, 15 * time.Second
-	addr, counting := s.redis()
-	locks := engine(addr, core.WithTTL(renewed))
-	warm := holdMany(locks, 1)
-	goroutines, before := runtime.NumGoroutine(), memory()
-	held := holdMany(locks, many)
-	perLease := float64(memory()-before) / many
+const renewedTTL = 15 * time.Second
 
-	// They were taken within a moment, so each is renewed three times meanwhile.
-	told, cpu := ask(counting), ownCPU()
-	time.Sleep(watched)
-	client, server := ownCPU()-cpu, ask(counting).since(told)
-	grown := runtime.NumGoroutine() - goroutines
-	for _, l := range append(warm, held...) {
-		check(context.Cause(l.Context()))
-	}
-	s.atMost("renewals of 10,000 leases, TTL 15 s: client CPU", 100*client.Seconds()/watched.Seconds(), "% of a core", 2)
-	s.atMost("goroutines more than with one lease", float64(max(0, grown)), "", 8)
-	s.atMost("memory of a lease", perLease, "B", 1024)
-	s.fact("renewals: %.0f scripts in %v; server CPU %.2f %% of a core", server.scripts, watched, 100*server.cpu.Seconds()/watched.Seconds())
+// heldLeases measures what 10,000 leases cost while they are held and renewed.
+func heldLeases(b *bench) {
+	const count = 10_000
+	addr, counted := b.startRedis()
+	locks := newLocks(addr, core.WithTTL(renewedTTL))
+	acquireEach(locks, numberedKeys("bench:warm:", 1))
+
+	goroutines, memory := runtime.NumGoroutine(), liveMemory()
+	leases := acquireEach(locks, numberedKeys("bench:held:", count))
+	bytesPerLease := (liveMemory() - memory) / count
+
+	// They were all taken within a moment, so each is renewed three times during one TTL.
+	finish := startSample(counted)
+	time.Sleep(renewedTTL)
+	s := finish(count)
+
+	b.table(cells("10,000 leases with a TTL of 15 s", ""),
+		cells("bytes per lease", number(bytesPerLease)),
+		cells("goroutines more than with one lease", strconv.Itoa(max(0, runtime.NumGoroutine()-goroutines))),
+		cells("client CPU, % of a core", number(percentOfCore(s.CPU, s.Elapsed))),
+		cells("Redis CPU, % of a core", number(percentOfCore(s.Server.CPU, s.Elapsed))),
+		cells("leases lost", strconv.Itoa(countLost(leases))))
 }
 
-// long: 100,000 leases held for five minutes while the server has other work.
-func long(s *stage) {
-	const many, ttl, watched = 100_000, 15 * time.Second, 5 * time.Minute
-	addr, counting := s.redis()
-	locks, busy := engine(addr, core.WithTTL(ttl)), engine(addr)
-	held := holdMany(locks, many)
-	ctx, cancel := context.WithCancel(context.Background())
-	pairs := make(chan int)
-	go func() {
-		n := 0
-		for ; ctx.Err() == nil; n++ {
-			lease, err := busy.Acquire(context.Background(), "bench:busy")
-			check(err)
-			check(lease.Release(context.Background()))
-		}
-		pairs <- n
-	}()
-	cpu, told := ownCPU(), ask(counting)
-	time.Sleep(watched)
-	cancel()
-	n, used, asked := <-pairs, ownCPU()-cpu, ask(counting).since(told)
-	lost := 0
-	for _, l := range held {
-		if errors.Is(context.Cause(l.Context()), core.ErrLost) || l.Remaining() == 0 {
+// soak holds 100,000 leases for five minutes while another engine keeps the server busy.
+func soak(b *bench) {
+	addr, counted := b.startRedis()
+	leases := acquireEach(newLocks(addr, core.WithTTL(renewedTTL)), numberedKeys("bench:held:", 100_000))
+
+	busy := setup{addr: addr}.open(latchkitName)
+	defer busy.close()
+	s := load{goroutines: 1, duration: 5 * time.Minute, servers: counted, keyPrefix: "bench:busy:"}.run(busy)
+
+	b.table(cells("100,000 leases for 5 minutes", ""),
+		cells("leases lost", strconv.Itoa(countLost(leases))),
+		cells("other locks meanwhile", fmt.Sprintf("%s, %d failed", withCommas(int(s.Ops)), s.Errors)),
+		cells("client CPU, % of a core", number(percentOfCore(s.CPU, s.Elapsed))),
+		cells("Redis CPU, % of a core", number(percentOfCore(s.Server.CPU, s.Elapsed))))
+}
+
+// acquireEach takes one lease for each entry of keys.
+func acquireEach(locks *core.Locks, keys []string, opts ...core.Option) []*core.Lease {
+	leases := make([]*core.Lease, len(keys))
+	inParallel(len(keys), func(i int) {
+		var err error
+		leases[i], err = locks.Acquire(context.Background(), keys[i], opts...)
+		check(err)
+	})
+	return leases
+}
+
+func countLost(leases []*core.Lease) (lost int) {
+	for _, lease := range leases {
+		if lease.Remaining() == 0 {
 			lost++
 		}
 	}
-	s.atMost("leases lost of 100,000 in 5 minutes", float64(lost), "", 0)
-	s.fact("beside them %d pairs; client CPU %.1f %%, server CPU %.1f %% of a core", n,
-		100*used.Seconds()/watched.Seconds(), 100*asked.cpu.Seconds()/watched.Seconds())
-}
-
-// holdMany takes n leases.
-func holdMany(locks *core.Locks, n int) []*core.Lease {
-	held := make([]*core.Lease, n)
-	const parallel = 64
-	errs := make(chan error, parallel)
-	for p := range parallel {
-		go func() {
-			var err error
-			for i := p; i < n && err == nil; i += parallel {
-				held[i], err = locks.Acquire(context.Background(), keyOfMany(n, i))
-			}
-			errs <- err
-		}()
-	}
-	for range parallel {
-		check(<-errs)
-	}
-	return held
-}
-
-// memory is what the program uses: its heap and its stacks.
-func memory() uint64 {
-	var m runtime.MemStats
-	runtime.GC()
-	runtime.GC() // what the first has found in pools goes with the second
-	runtime.ReadMemStats(&m)
-	return m.HeapAlloc + m.StackInuse
+	return lost
 }

@@ -3,127 +3,168 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"strconv"
+	"slices"
 	"strings"
 	"time"
 )
 
-var scenarios = []scenario{
-	{name: "one", title: "one goroutine, a free key each time; client and server pinned to one CPU", pinned: true, limit: time.Minute, run: one},
-	{name: "many", title: "128 goroutines, each with a key of its own", limit: time.Minute, run: many},
-	{name: "hot", title: "64 goroutines of one process, one key", limit: 2 * time.Minute, run: hot},
-	{name: "crowd", title: "4 processes of 8 goroutines, one key", limit: 4 * time.Minute, run: crowd},
-	{name: "pass", title: "from one engine's release to the next one's acquire", limit: time.Minute, run: pass},
-	{name: "refused", title: "a duplicate is turned away", limit: time.Minute, run: refused},
-	{name: "replayed", title: "the same request again gets the same answer", limit: time.Minute, run: replayed},
-	{name: "leases", title: "10,000 leases are held", limit: time.Minute, run: leases},
-	{name: "idle", title: "1,000 callers wait for keys that another process holds", limit: time.Minute, run: idle},
-	{name: "redlock", title: "a majority of 5 servers, one goroutine", limit: 2 * time.Minute, run: redlock},
-	{name: "middleware", title: "one goroutine, one request after the other; client and server pinned to one CPU", pinned: true, limit: 2 * time.Minute, run: middleware},
-	{name: "growth", title: "latchkit alone: goroutines with a key each, 1,000 goroutines over so many keys, 256 goroutines on a Cluster", limit: 2 * time.Minute, run: growth},
-	{name: "long", title: "100,000 leases for 5 minutes", limit: 7 * time.Minute, long: true, run: long},
+// scenario is one group of measurements, and one section of the results.
+type scenario struct {
+	name    string
+	run     func(*bench)
+	timeout time.Duration // for each round
+	pinned  bool          // the client and the server share one CPU
+	optIn   bool          // it runs only if -only names it
 }
 
-// parts are what other processes of a scenario do.
-var parts = map[string]func(args []string) any{"crowd": playCrowd, "idle": playIdle}
+var scenarios = []scenario{
+	{name: "free", run: freeKeys, timeout: time.Minute},
+	{name: "distant", run: distantRedis, timeout: time.Minute},
+	{name: "contended", run: contendedKey, timeout: 2 * time.Minute},
+	{name: "handoff", run: handOff, timeout: time.Minute},
+	{name: "redlock", run: redLock, timeout: time.Minute},
+	{name: "middleware", run: middleware, timeout: time.Minute, pinned: true},
+	{name: "duplicates", run: duplicates, timeout: time.Minute},
+	{name: "sqllock", run: sqlCost, timeout: time.Minute},
+	{name: "leases", run: heldLeases, timeout: time.Minute},
+	{name: "waiters", run: idleWaiters, timeout: time.Minute},
+	{name: "bodies", run: waitingBodies, timeout: time.Minute},
+	{name: "scaling", run: scaling, timeout: 2 * time.Minute},
+	{name: "shards", run: shards, timeout: time.Minute},
+	{name: "soak", run: soak, timeout: 7 * time.Minute, optIn: true},
+}
+
+// options are the flags that a scenario's process gets too.
+type options struct {
+	Scenario   string
+	Rounds     int
+	ProfileDir string
+}
 
 func main() {
-	only := flag.String("only", "", "scenarios to run, separated by commas; all but the long ones if empty")
-	rounds := flag.Int("rounds", 7, "how often each contender has its turn")
-	profile := flag.String("profile", "", "folder for a CPU profile of each contender in each scenario")
-	results := flag.String("results", "results", "folder for the table, for what benchstat reads, and for the chart")
-	draw := flag.Bool("draw", false, "draw the chart of the last results again, and do no more")
-	scene := flag.String("scenario", "", "for this program's own processes")
-	part := flag.String("part", "", "for this program's own processes")
+	var opts options
+	only := flag.String("only", "", "comma-separated `scenarios` to run; all but soak if empty")
+	flag.IntVar(&opts.Rounds, "rounds", 5, "how often each measurement is repeated")
+	flag.StringVar(&opts.ProfileDir, "profile", "", "`folder` for a CPU profile of each measurement's last round")
+	results := flag.String("results", "results", "`folder` for table.txt, bench.txt and the chart")
+	page := flag.String("page", "../docs/performance.md", "Markdown `file` whose tables are replaced; none if empty")
+	draw := flag.Bool("draw", false, "only draw the chart again from bench.txt")
+	role := flag.String("role", "", "internal: the role of a child process")
 	flag.Parse()
+
+	var err error
 	switch {
-	case *part != "":
-		hand(os.Stdout, parts[*part](flag.Args()))
-	case *scene != "":
-		perform(*scene, *rounds, *profile)
+	case *role != "":
+		runChild(*role, flag.Arg(0))
 	case *draw:
-		check(drawCharts(*results))
+		err = drawCharts(*results)
 	default:
-		direct(*only, *rounds, *profile, *results)
+		err = runAll(*only, opts, output{dir: *results, page: *page})
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
 	}
 }
 
-func hand(w io.Writer, what any) { check(json.NewEncoder(w).Encode(what)) }
-
-// perform runs one scenario in this process, and hands its report to the one that started it.
-func perform(name string, rounds int, profile string) {
-	for _, sc := range scenarios {
-		if sc.name == name {
-			s := &stage{host: newHost(), rounds: rounds, profile: profile, report: report{Name: sc.name, Title: sc.title}}
-			sc.run(s)
-			s.close()
-			hand(os.Stdout, s.report)
-		}
+// runAll runs the selected scenarios one after the other. One that fails keeps its earlier results,
+// and does not stop the others.
+func runAll(only string, opts options, out output) error {
+	selected, err := selectScenarios(only)
+	if err != nil {
+		return err
 	}
-}
-
-// direct runs the scenarios one after the other and prints the table.
-func direct(only string, rounds int, profile, results string) {
-	check(os.MkdirAll(results, 0o755))
-	if profile != "" {
-		check(os.MkdirAll(profile, 0o755))
+	if opts.Rounds < 1 {
+		return fmt.Errorf("-rounds %d: must be 1 or more", opts.Rounds)
 	}
-	table, err := os.Create(filepath.Join(results, "table.txt"))
-	check(err)
-	lines, err := os.Create(filepath.Join(results, "bench.txt"))
-	check(err)
-	out := io.MultiWriter(os.Stdout, table)
+
 	began := time.Now()
-	printSettings(out)
-	for _, sc := range scenarios {
-		if !wanted(sc, only) {
-			continue
+	if err := out.publish("machine", describeMachine(opts.Rounds)); err != nil {
+		return err
+	}
+
+	var failures []error
+	for _, s := range selected {
+		r, err := runInOwnProcess(s, opts)
+		if err == nil {
+			err = out.publish(s.name, r)
 		}
-		r, err := stageIn(sc, rounds, profile)
 		if err != nil {
-			fmt.Fprintf(out, "\n%s: %v\n", sc.name, err)
-			continue
+			failures = append(failures, fmt.Errorf("scenario %s: %w", s.name, err))
 		}
-		r.print(out)
-		r.lines(lines)
 	}
-	fmt.Fprintf(out, "\n%.0f s in all\n", time.Since(began).Seconds())
-	check(table.Close())
-	check(lines.Close())
-	check(drawCharts(results))
+
+	fmt.Printf("%.0f s in total\n", time.Since(began).Seconds())
+	return errors.Join(append(failures, drawCharts(out.dir))...)
 }
 
-func wanted(sc scenario, only string) bool {
+func selectScenarios(only string) ([]scenario, error) {
 	if only == "" {
-		return !sc.long
+		return slices.DeleteFunc(slices.Clone(scenarios), func(s scenario) bool { return s.optIn }), nil
 	}
-	for _, name := range strings.Split(only, ",") {
-		if name == sc.name {
-			return true
+
+	var selected []scenario
+	for name := range strings.SplitSeq(only, ",") {
+		s, err := findScenario(name)
+		if err != nil {
+			return nil, err
 		}
+		selected = append(selected, s)
 	}
-	return false
+	return selected, nil
 }
 
-// stageIn runs sc in a process of its own.
-func stageIn(sc scenario, rounds int, profile string) (r report, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), sc.limit)
-	defer cancel()
-	args := []string{os.Args[0], "-scenario", sc.name, "-rounds", strconv.Itoa(rounds), "-profile", profile}
-	if sc.pinned {
-		args = append([]string{"taskset", "-c", "0"}, args...)
+func findScenario(name string) (scenario, error) {
+	var names []string
+	for _, s := range scenarios {
+		if s.name == name {
+			return s, nil
+		}
+		names = append(names, s.name)
 	}
-	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	return scenario{}, fmt.Errorf("unknown scenario %q: must be one of %s", name, strings.Join(names, ", "))
+}
+
+// runInOwnProcess gives a scenario a fresh heap, and keeps a library whose waiters never wake up
+// from hanging the whole run.
+func runInOwnProcess(s scenario, opts options) (r report, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), s.timeout*time.Duration(opts.Rounds))
+	defer cancel()
+
+	opts.Scenario = s.name
+	argv := childCommand(scenarioRole, opts)
+	if taskset, err := exec.LookPath("taskset"); s.pinned && err == nil {
+		argv = append([]string{taskset, "-c", "0"}, argv...)
+	}
+
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
 	cmd.Stderr = os.Stderr
 	text, err := cmd.Output()
 	if err != nil {
 		return r, err
 	}
 	return r, json.Unmarshal(text, &r)
+}
+
+// runScenario is the main function of a scenario's process.
+func runScenario(opts options) report {
+	s, err := findScenario(opts.Scenario)
+	check(err)
+
+	b := &bench{host: &host{}, options: opts}
+	defer b.close()
+	s.run(b)
+	return b.report
+}
+
+// check ends the process's scenario after an error, because its figures would mean nothing.
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
 }

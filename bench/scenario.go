@@ -1,178 +1,140 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime/pprof"
-	"slices"
-	"time"
+	"strings"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// scenario is one thing to measure, in a process of its own.
-type scenario struct {
-	name   string
-	title  string
-	pinned bool          // client and server share one CPU
-	limit  time.Duration // the process is ended after it
-	long   bool          // only when asked for by name
-	run    func(*stage)
-}
-
-// report is what a scenario hands to the table.
-type report struct {
-	Name, Title string
-	Turns       []turn
-	Facts       []string
-	Verdicts    []verdict
-}
-
-// verdict is a target and what was measured.
-type verdict struct {
-	What   string
-	Got    float64
-	Unit   string
-	AtMost bool
-	Limit  float64
-}
-
-func (v verdict) met() bool {
-	if v.Got == unmeasured {
-		return false
-	}
-	if v.AtMost {
-		return v.Got <= v.Limit
-	}
-	return v.Got >= v.Limit
-}
-
-// stage is where a scenario runs.
-type stage struct {
+// bench is what a scenario measures with and reports to.
+type bench struct {
 	*host
-	report  report
-	rounds  int
-	profile string
+	options
+	report   report
+	prefixes int
 }
 
-func (s *stage) fact(format string, args ...any) {
-	s.report.Facts = append(s.report.Facts, fmt.Sprintf(format, args...))
+// report is the output of one scenario.
+type report struct {
+	Tables  string // Markdown, for the page
+	Details string // the counts behind the tables, for table.txt
+	Samples string // one line for each sample, for benchstat and the chart
 }
 
-func (s *stage) atMost(what string, got float64, unit string, limit float64) {
-	s.report.Verdicts = append(s.report.Verdicts, verdict{what, got, unit, true, limit})
+// startRedis starts a server, and returns its address and a client that reads its counters.
+func (b *bench) startRedis() (addr string, counted []*redis.Client) {
+	server := redistest.Start(b)
+	return server.Addr(), counterClients(server)
 }
 
-func (s *stage) atLeast(what string, ratio, limit float64) {
-	s.report.Verdicts = append(s.report.Verdicts, verdict{what, ratio, "×", false, limit})
+func counterClients(servers ...*redistest.Server) (clients []*redis.Client) {
+	for _, server := range servers {
+		clients = append(clients, server.NewClient(func(o *redis.Options) { o.PoolSize = 1 }))
+	}
+	return clients
 }
 
-// redis starts a server, and returns its address and a client that reads its counters.
-func (s *stage) redis() (addr string, counting *redis.Client) {
-	server := redistest.Start(s)
-	return server.Addr(), server.NewClient(func(o *redis.Options) { o.PoolSize = 1 })
-}
+// limitRounds shortens a scenario whose rounds take seconds.
+func (b *bench) limitRounds(most int) { b.Rounds = min(b.Rounds, most) }
 
-// contest has contenders take turns: each once a round, in another order each time.
-func (s *stage) contest(names []string, open func(name string) locker, l load) {
-	at := make(map[string]locker)
-	for _, name := range names {
-		at[name] = open(name)
-		defer at[name].close()
-		warm := l
-		warm.length = 100 * time.Millisecond
-		if l.key == nil {
-			warm.key = func(int, int) string { return hotKey + ":warm:" + name }
+// results holds the samples of each candidate, one for each round.
+type results map[string][]sample
+
+// compare measures every candidate once in each round, starting with another one each time, so that
+// a busy machine slows all of them alike. label names the comparison in bench.txt.
+func (b *bench) compare(label string, candidates []string, measure func(candidate string, round int) sample) results {
+	r := results{}
+	for round := range b.Rounds {
+		for i := range candidates {
+			name := candidates[(i+round)%len(candidates)]
+			id := benchmarkName(b.Scenario, label, name)
+
+			stopProfile := b.startProfile(id)
+			s := measure(name, round)
+			stopProfile()
+
+			r[name] = append(r[name], s)
+			b.report.Samples += s.benchstatLine(id)
 		}
-		warm.work(name, at[name])
 	}
-	for round := range s.rounds {
-		for i := range names {
-			name, l := names[(i+round)%len(names)], l
-			if l.key == nil {
-				// What a contender has left behind must keep out nobody, itself included.
-				hot := fmt.Sprintf("%s:%s:%d", hotKey, name, round)
-				l.key = func(int, int) string { return hot }
-			}
-			s.report.Turns = append(s.report.Turns, s.profiled(name, round, func() turn { return l.work(name, at[name]) }))
-		}
-	}
+	b.report.Details += r.details(label, candidates)
+	return r
 }
 
-// profiled writes a CPU profile of the first turn of a contender when one is wanted.
-func (s *stage) profiled(name string, round int, do func() turn) turn {
-	if s.profile == "" || round != 1 {
-		return do()
+// compareLockers is compare for lock libraries under one load. It opens and warms up each of them.
+func (b *bench) compareLockers(label string, candidates []string, open func(name string) locker, l load) results {
+	lockers := map[string]locker{}
+	for _, name := range candidates {
+		lockers[name] = open(name)
+		defer lockers[name].close()
+		l.keyPrefix = b.newKeyPrefix()
+		l.warmUp(lockers[name])
 	}
-	f, err := os.Create(filepath.Join(s.profile, s.report.Name+"-"+name+".pprof"))
+
+	return b.compare(label, candidates, func(name string, round int) sample {
+		l.keyPrefix, l.seed = b.newKeyPrefix(), uint64(round)
+		return l.run(lockers[name])
+	})
+}
+
+// newKeyPrefix gives each sample keys of its own, so that what one leaves in Redis blocks no other.
+func (b *bench) newKeyPrefix() string {
+	b.prefixes++
+	return fmt.Sprintf("bench:%d:", b.prefixes)
+}
+
+func (b *bench) startProfile(id string) (stop func()) {
+	if b.ProfileDir == "" {
+		return func() {}
+	}
+
+	check(os.MkdirAll(b.ProfileDir, 0o755))
+	file, err := os.Create(filepath.Join(b.ProfileDir, strings.ReplaceAll(id, "/", "-")+".pprof"))
 	check(err)
-	defer f.Close()
-	check(pprof.StartCPUProfile(f))
-	defer pprof.StopCPUProfile()
-	return do()
-}
-
-// of returns the turns of a contender, round by round.
-func (r *report) of(name string) (turns []turn) {
-	for _, t := range r.Turns {
-		if t.Peer == name {
-			turns = append(turns, t)
-		}
+	check(pprof.StartCPUProfile(file))
+	return func() {
+		pprof.StopCPUProfile()
+		check(file.Close())
 	}
-	return turns
 }
 
-// ratio is the median over the rounds of get(a) / get(b).
-func (r *report) ratio(a, b string, get func(turn) float64) float64 {
-	as, bs := r.of(a), r.of(b)
-	var all []float64
-	for i := range min(len(as), len(bs)) {
-		if over := get(bs[i]); over > 0 && as[i].Pairs > 0 {
-			all = append(all, get(as[i])/over)
-		}
+var notInBenchmarkName = regexp.MustCompile(`[^\w.+]+`)
+
+func benchmarkName(scenario, label, candidate string) string {
+	clean := func(text string) string { return notInBenchmarkName.ReplaceAllString(text, "-") }
+	return "Benchmark" + strings.ToUpper(scenario[:1]) + scenario[1:] + "/case=" + clean(label) + "/peer=" + clean(candidate)
+}
+
+// median returns the median of a candidate's figure over the rounds, or NaN if there is none.
+func (r results) median(candidate string, get figure) float64 {
+	var values []float64
+	for _, s := range r[candidate] {
+		values = append(values, get(s))
 	}
-	return median(all)
+	return median(values)
 }
 
-// typical is the median over the rounds.
-func (r *report) typical(name string, get func(turn) float64) float64 {
-	var all []float64
-	for _, t := range r.of(name) {
-		if t.Pairs > 0 {
-			all = append(all, get(t))
-		}
+// ratio returns the median over the rounds of candidate's figure divided by base's.
+func (r results) ratio(candidate, base string, get figure) float64 {
+	var ratios []float64
+	for round := range min(len(r[candidate]), len(r[base])) {
+		ratios = append(ratios, get(r[candidate][round])/get(r[base][round]))
 	}
-	return median(all)
+	return median(ratios)
 }
 
-// unmeasured stands where no turn has got anything done.
-const unmeasured = -1
-
-func median(all []float64) float64 {
-	if len(all) == 0 {
-		return unmeasured
+// difference returns the median over the rounds of candidate's figure minus base's.
+func (r results) difference(candidate, base string, get figure) float64 {
+	var differences []float64
+	for round := range min(len(r[candidate]), len(r[base])) {
+		differences = append(differences, get(r[candidate][round])-get(r[base][round]))
 	}
-	all = slices.Sorted(slices.Values(all))
-	if n := len(all); n%2 == 0 {
-		return (all[n/2-1] + all[n/2]) / 2
-	}
-	return all[len(all)/2]
-}
-
-// cancellable is a contender that works under a context which can be cancelled.
-type cancellable struct {
-	locker
-	ctx context.Context
-}
-
-func (c cancellable) lock(_ context.Context, key string) (any, error) {
-	return c.locker.lock(c.ctx, key)
-}
-
-func (c cancellable) unlock(_ context.Context, key string, held any) error {
-	return c.locker.unlock(c.ctx, key, held)
+	return median(differences)
 }

@@ -2,101 +2,124 @@ package main
 
 import (
 	"fmt"
-	"io"
-	"time"
-
-	"github.com/redis/go-redis/v9"
+	"math"
+	"strconv"
+	"strings"
+	"text/tabwriter"
 )
 
-func servers(all ...*redis.Client) []*redis.Client { return all }
-
-func (t turn) allocs() float64    { return t.Allocs }
-func (t turn) p50() float64       { return ms(t.P50) }
-func (t turn) p99() float64       { return ms(t.P99) }
-func (t turn) longest() float64   { return ms(t.Longest) }
-func (t turn) clientCPU() float64 { return t.Client }
-func (t turn) serverCPU() float64 { return t.Server }
-func (t turn) pairP50() float64   { return ms(t.PairP50) }
-
-func ms(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
-
-const columns = "%-22s %9s %7s  %6s %7s  %7s %6s  %6s %7s %7s  %7s %7s %7s  %8s %8s %8s  %s\n"
-
-func (r *report) print(w io.Writer) {
-	fmt.Fprintf(w, "\n%s: %s\n", r.Name, r.Title)
-	if len(r.Turns) > 0 {
-		fmt.Fprintf(w, columns, "", "µs/pair", "×ours", "allocs", "bytes", "scripts", "calls", "in B", "out B", "", "client", "server", "script", "p50 ms", "p99 ms", "max ms", "goroutines, stuck, errors")
-	}
-	for _, name := range r.names() {
-		get := func(f func(turn) float64) float64 { return r.typical(name, f) }
-		wait := func(f func(turn) float64) string {
-			if v := get(f); v > 0 {
-				return fmt.Sprintf("%.3f", v)
-			}
-			return "-"
+// table adds a Markdown table to the report. The first column is text, and the others are figures.
+func (b *bench) table(header []string, rows ...[]string) {
+	widths := make([]int, len(header))
+	for _, row := range append([][]string{header}, rows...) {
+		for i, cell := range row {
+			widths[i] = max(widths[i], len([]rune(cell)), 3)
 		}
-		fmt.Fprintf(w, columns, name,
-			fmt.Sprintf("%.2f", get(turn.perPair)),
-			fmt.Sprintf("%.2f", r.ratio(name, oursName, turn.perPair)),
-			fmt.Sprintf("%.1f", get(turn.allocs)),
-			fmt.Sprintf("%.0f", get(func(t turn) float64 { return t.Bytes })),
-			fmt.Sprintf("%.3f", get(func(t turn) float64 { return t.Scripts })),
-			fmt.Sprintf("%.2f", get(func(t turn) float64 { return t.Calls })),
-			fmt.Sprintf("%.0f", get(func(t turn) float64 { return t.In })),
-			fmt.Sprintf("%.0f", get(func(t turn) float64 { return t.Out })),
-			"µs CPU:",
-			fmt.Sprintf("%.2f", get(func(t turn) float64 { return t.Client })),
-			fmt.Sprintf("%.2f", get(func(t turn) float64 { return t.Server })),
-			fmt.Sprintf("%.2f", get(func(t turn) float64 { return t.Usec })),
-			wait(turn.p50), wait(turn.p99), wait(turn.longest),
-			fmt.Sprintf("%.0f, %.0f, %.0f", get(func(t turn) float64 { return float64(t.Goroutines) }),
-				r.sum(name, func(t turn) float64 { return float64(t.Stuck) }), r.sum(name, func(t turn) float64 { return float64(t.Errors) })))
 	}
-	for _, f := range r.Facts {
-		fmt.Fprintf(w, "  %s\n", f)
+
+	rule := make([]string, len(header))
+	for i, width := range widths {
+		rule[i] = strings.Repeat("-", width-1) + ":"
 	}
-	for _, v := range r.Verdicts {
-		sign, word := "≥", "met"
-		if v.AtMost {
-			sign = "≤"
+	rule[0] = strings.Repeat("-", widths[0])
+
+	for _, row := range append([][]string{header, rule}, rows...) {
+		b.report.Tables += fmt.Sprintf("| %-*s |", widths[0], row[0])
+		for i, cell := range row[1:] {
+			b.report.Tables += fmt.Sprintf(" %*s |", widths[i+1], cell)
 		}
-		if !v.met() {
-			word = "MISSED"
+		b.report.Tables += "\n"
+	}
+	b.report.Tables += "\n"
+}
+
+func cells(texts ...string) []string { return texts }
+
+// row returns a row with one figure for each candidate.
+func (r results) row(title string, candidates []string, get figure) []string {
+	row := cells(title)
+	for _, name := range candidates {
+		row = append(row, number(r.median(name, get))+r.failureNote(name))
+	}
+	return row
+}
+
+// rowWithRatios is row, with each other candidate's ratio to the first in parentheses.
+func (r results) rowWithRatios(title string, candidates []string, get figure) []string {
+	row := r.row(title, candidates, get)
+	for i, name := range candidates[1:] {
+		if ratio := r.ratio(name, candidates[0], get); !math.IsNaN(ratio) {
+			row[i+2] += " (" + times(ratio) + ")"
 		}
-		fmt.Fprintf(w, "  %-7s %s: %.3g %s (%s %.3g)\n", word, v.What, v.Got, v.Unit, sign, v.Limit)
+	}
+	return row
+}
+
+// failureNote marks a figure that comes from samples with failed operations.
+func (r results) failureNote(candidate string) string {
+	if errors, stuck := r.failures(candidate); errors > 0 || stuck > 0 {
+		return "†"
+	}
+	return ""
+}
+
+func (r results) failures(candidate string) (errors, stuckRounds int64) {
+	for _, s := range r[candidate] {
+		errors += s.Errors
+		if s.Stuck {
+			stuckRounds++
+		}
+	}
+	return errors, stuckRounds
+}
+
+// details returns every recorded figure of a comparison as a plain-text table.
+func (r results) details(label string, candidates []string) string {
+	var text strings.Builder
+	w := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
+
+	fmt.Fprint(w, label)
+	for _, f := range recordedFigures {
+		fmt.Fprint(w, "\t", f.unit)
+	}
+	fmt.Fprintln(w, "\terrors\tstuck")
+
+	for _, name := range candidates {
+		fmt.Fprint(w, "  ", name)
+		for _, f := range recordedFigures {
+			fmt.Fprint(w, "\t", number(r.median(name, f.get)))
+		}
+		errors, stuck := r.failures(name)
+		fmt.Fprintf(w, "\t%d\t%d\n", errors, stuck)
+	}
+
+	check(w.Flush())
+	return text.String() + "\n"
+}
+
+// number formats a figure with about three significant digits.
+func number(value float64) string {
+	switch size := math.Abs(value); {
+	case math.IsNaN(value) || math.IsInf(value, 0):
+		return "–"
+	case size >= 1000:
+		return withCommas(int(math.Round(value)))
+	case size >= 100 || size == 0:
+		return fmt.Sprintf("%.0f", value)
+	case size >= 10:
+		return fmt.Sprintf("%.1f", value)
+	case size >= 0.1:
+		return fmt.Sprintf("%.2f", value)
+	default:
+		return fmt.Sprintf("%.3f", value)
 	}
 }
 
-func (r *report) sum(name string, get func(turn) float64) (sum float64) {
-	for _, t := range r.of(name) {
-		sum += get(t)
-	}
-	return sum
-}
+func times(ratio float64) string { return number(ratio) + "×" }
 
-// names are the contenders in the order in which they first came.
-func (r *report) names() (names []string) {
-	seen := map[string]bool{}
-	for _, t := range r.Turns {
-		if !seen[t.Peer] {
-			seen[t.Peer] = true
-			names = append(names, t.Peer)
-		}
+func withCommas(n int) string {
+	if -1000 < n && n < 1000 {
+		return strconv.Itoa(n)
 	}
-	return names
-}
-
-// lines writes every turn as benchstat reads it.
-func (r *report) lines(w io.Writer) {
-	for _, t := range r.Turns {
-		if t.Pairs == 0 {
-			continue
-		}
-		fmt.Fprintf(w, "Benchmark%s/peer=%s %d %.1f ns/op %.0f B/op %.1f allocs/op %.3f scripts/op %.3f calls/op %.0f in-B/op %.0f out-B/op %.3f client-µs/op %.3f server-µs/op",
-			r.Name, t.Peer, t.Pairs, t.perPair()*1000, t.Bytes, t.Allocs, t.Scripts, t.Calls, t.In, t.Out, t.Client, t.Server)
-		if t.Longest > 0 {
-			fmt.Fprintf(w, " %.4f p50-ms %.4f p99-ms %.4f max-ms", ms(t.P50), ms(t.P99), ms(t.Longest))
-		}
-		fmt.Fprintln(w)
-	}
+	return fmt.Sprintf("%s,%03d", withCommas(n/1000), max(n, -n)%1000)
 }

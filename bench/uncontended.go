@@ -1,46 +1,65 @@
 package main
 
 import (
-	"context"
+	"fmt"
+	"slices"
 	"time"
 )
 
-const cancelName = "latchkit-cancellable"
+// freeKeys measures locks that nobody else wants, on a Redis on loopback.
+func freeKeys(b *bench) {
+	addr, counted := b.startRedis()
+	columns := append(slices.Clone(libraries), bareName)
 
-// one: a single goroutine, a free key each time.
-func one(s *stage) {
-	addr, counting := s.redis()
-	keys := keysOf(1024)
-	names := []string{rawName, fencedName, oursName, cancelName, redislockName, redsyncName, rueidisName}
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	s.contest(names, func(name string) locker {
-		if name == cancelName {
-			return cancellable{peers[oursName].open(place{addr: addr, goroutines: 1}), ctx}
+	var timeRows, cpuRows, countRows [][]string
+	for _, goroutines := range []int{1, 2, 8, 128} {
+		// The extra candidates appear in table.txt only.
+		candidates := slices.Clone(columns)
+		switch goroutines {
+		case 1:
+			candidates = append(candidates, fencedName)
+		case 128:
+			candidates = append(candidates, pipelinedName)
 		}
-		return peers[name].open(place{addr: addr, goroutines: 1})
-	}, load{goroutines: 1, length: 250 * time.Millisecond, servers: servers(counting),
-		key: func(_, i int) string { return keys[i%len(keys)] }})
-	r := &s.report
-	s.fact("its commands alone / raw: %.2f ×", r.ratio(fencedName, rawName, turn.perPair))
-	s.atMost("latchkit / raw", r.ratio(oursName, rawName, turn.perPair), "×", 1.25)
-	s.atMost("latchkit / rueidislock", r.ratio(oursName, rueidisName, turn.perPair), "×", 1)
-	s.atMost("allocations above raw", r.typical(oursName, turn.allocs)-r.typical(rawName, turn.allocs), "", 8)
-	s.atMost("the same, cancellable", r.typical(cancelName, turn.allocs)-r.typical(rawName, turn.allocs), "", 8)
+
+		title := goroutineCount(goroutines)
+		r := b.compareLockers(title, candidates, setup{addr: addr, goroutines: goroutines}.open,
+			load{goroutines: goroutines, duration: 250 * time.Millisecond, servers: counted})
+
+		timeRows = append(timeRows, r.rowWithRatios(title, columns, sample.micros))
+		cpuRows = append(cpuRows, r.rowWithRatios(title, columns, sample.clientCPU))
+		if goroutines == 1 || goroutines == 128 {
+			countRows = append(countRows,
+				r.row("Redis commands, "+title, columns, sample.commands),
+				r.row("allocations, "+title, columns, sample.allocs))
+		}
+	}
+
+	b.table(append(cells("Wall time per lock, µs"), columns...), timeRows...)
+	b.table(append(cells("Client CPU per lock, µs"), columns...), cpuRows...)
+	b.table(append(cells("Per lock"), columns...), countRows...)
 }
 
-// many: 128 goroutines, each with a key of its own.
-func many(s *stage) {
-	addr, counting := s.redis()
-	const goroutines = 128
-	keys := keysOf(goroutines)
-	names := []string{autoName, oursName, rawName, redislockName, redsyncName, rueidisName}
-	s.contest(names, func(name string) locker {
-		return peers[name].open(place{addr: addr, goroutines: goroutines})
-	}, load{goroutines: goroutines, length: 400 * time.Millisecond, servers: servers(counting),
-		key: func(g, _ int) string { return keys[g] }})
-	s.atLeast("auto-pipelined floor / latchkit", s.report.ratio(autoName, oursName, turn.perPair), 0.9)
-	s.atLeast("redislock / latchkit", s.report.ratio(redislockName, oursName, turn.perPair), 3)
-	s.atLeast("redsync / latchkit", s.report.ratio(redsyncName, oursName, turn.perPair), 4)
-	s.atLeast("rueidislock / latchkit", s.report.ratio(rueidisName, oursName, turn.perPair), 1.8)
+func goroutineCount(n int) string {
+	if n == 1 {
+		return "1 goroutine"
+	}
+	return withCommas(n) + " goroutines"
+}
+
+// distantRedis measures the latency of requests that arrive at random, with Redis 1 ms away.
+func distantRedis(b *bench) {
+	addr, counted := b.startRedis()
+	addr = b.startProxy(addr, time.Millisecond)
+
+	var rows [][]string
+	for _, l := range []load{
+		{rate: 200, duration: 1500 * time.Millisecond, servers: counted},
+		{rate: 1000, duration: 600 * time.Millisecond, servers: counted},
+	} {
+		r := b.compareLockers(fmt.Sprintf("%.0f a second", l.rate), libraries, setup{addr: addr}.open, l)
+		rate := withCommas(int(l.rate)) + " requests/s"
+		rows = append(rows, r.rowWithRatios(rate+", median", libraries, sample.p50), r.rowWithRatios(rate+", p99", libraries, sample.p99))
+	}
+	b.table(append(cells("Lock and release, ms"), libraries...), rows...)
 }

@@ -16,22 +16,22 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// A service that migrates instance by instance has both libraries at work on the same keys.
+// A service that migrates instance by instance uses both libraries on the same keys.
 
-// neighbour is another library's lock of one key, taken at most once at a time.
-type neighbour struct {
+// peerLock is another library's lock on one key. It is held at most once at a time.
+type peerLock struct {
 	lock   func(ctx context.Context, ttl time.Duration) error
 	extend func(ctx context.Context, ttl time.Duration) error
 	unlock func(ctx context.Context) error
-	// taken is what lock says when somebody else holds the key.
+	// taken reports whether an error of lock means that another client holds the key.
 	taken func(error) bool
 }
 
-func neighbours(rdb *redis.Client, key string) map[string]*neighbour {
+func peerLocks(rdb *redis.Client, key string) map[string]*peerLock {
 	var held *redislock.Lock
 	var mutex *redsync.Mutex
 	rs := redsync.New(goredis.NewPool(rdb))
-	return map[string]*neighbour{
+	return map[string]*peerLock{
 		"redislock": {
 			lock: func(ctx context.Context, ttl time.Duration) (err error) {
 				held, err = redislock.Obtain(ctx, rdb, key, ttl, nil)
@@ -68,7 +68,7 @@ func neighbours(rdb *redis.Client, key string) map[string]*neighbour {
 	}
 }
 
-func TestNeighboursExcludeEachOther(t *testing.T) {
+func TestInterop_MutualExclusion(t *testing.T) {
 	ctx := context.Background()
 	rdb := redistest.Start(t).Client()
 	locks, err := core.New(core.Redis(rdb))
@@ -76,7 +76,7 @@ func TestNeighboursExcludeEachOther(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer locks.Close(ctx)
-	for name, n := range neighbours(rdb, "shared") {
+	for name, n := range peerLocks(rdb, "shared") {
 		t.Run(name, func(t *testing.T) {
 			if err := n.lock(ctx, 10*time.Second); err != nil {
 				t.Fatal(err)
@@ -124,8 +124,8 @@ func TestNeighboursExcludeEachOther(t *testing.T) {
 	}
 }
 
-// All three in turns: a counter that only the lock keeps together stays exact.
-func TestNeighboursCountExactly(t *testing.T) {
+// All three libraries increment a counter that only the lock protects.
+func TestInterop_CounterStaysExact(t *testing.T) {
 	ctx := context.Background()
 	rdb := redistest.Start(t).Client()
 	const rounds = 50
@@ -139,7 +139,7 @@ func TestNeighboursCountExactly(t *testing.T) {
 	}
 	workers := 0
 	for range 2 {
-		for name, n := range neighbours(rdb, "shared") {
+		for name, n := range peerLocks(rdb, "shared") {
 			workers++
 			go func() {
 				for range rounds {
@@ -186,6 +186,6 @@ func TestNeighboursCountExactly(t *testing.T) {
 		}
 	}
 	if n, err := rdb.Get(ctx, "counter").Int(); err != nil || n != workers*rounds {
-		t.Errorf("the counter is %d (%v) after %d holds", n, err, workers*rounds)
+		t.Errorf("the counter is %d (%v) after %d increments", n, err, workers*rounds)
 	}
 }

@@ -1,0 +1,73 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// output is where results go.
+type output struct {
+	dir  string
+	page string // none if empty
+}
+
+// publish prints a report, and replaces its section in the page and the result files.
+func (o output) publish(name string, r report) error {
+	fmt.Printf("== %s\n\n%s", name, r.Tables)
+
+	if err := os.MkdirAll(o.dir, 0o755); err != nil {
+		return err
+	}
+	err := errors.Join(
+		updateFile(filepath.Join(o.dir, "table.txt"), name, r.Tables+r.Details, true),
+		updateFile(filepath.Join(o.dir, "bench.txt"), name, r.Samples, r.Samples != ""),
+	)
+	if err != nil || o.page == "" {
+		return err
+	}
+	return updateFile(o.page, name, r.Tables, false)
+}
+
+// updateFile replaces a section of a file. A missing section is appended if add is set.
+func updateFile(path, name, content string, add bool) error {
+	old, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) && (add || content == "") {
+		err = nil
+	}
+	if err != nil {
+		return err
+	}
+
+	text, found := replaceSection(string(old), name, content)
+	if !found && add {
+		text += section(name, content) + "\n"
+	}
+	return os.WriteFile(path, []byte(text), 0o644)
+}
+
+const sectionEnd = "<!-- end -->"
+
+func sectionStart(name string) string { return "<!-- make bench: " + name + " -->" }
+
+func section(name, content string) string {
+	return sectionStart(name) + "\n\n" + strings.TrimSpace(content) + "\n\n" + sectionEnd
+}
+
+// cutSection splits text around the markers of a section.
+func cutSection(text, name string) (before, content, after string, found bool) {
+	before, rest, hasStart := strings.Cut(text, sectionStart(name))
+	content, after, hasEnd := strings.Cut(rest, sectionEnd)
+	return before, strings.TrimSpace(content), after, hasStart && hasEnd
+}
+
+func replaceSection(text, name, content string) (replaced string, found bool) {
+	before, _, after, found := cutSection(text, name)
+	if !found {
+		return text, false
+	}
+	return before + section(name, content) + after, true
+}
