@@ -1,0 +1,146 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/gin-gonic/gin"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/sqllock"
+)
+
+const (
+	// lockTTL is how long a dead instance blocks its orders. It is short so that the demonstration
+	// is; the default of 30 s suits most services.
+	lockTTL = 2 * time.Second
+	// idempotencyWindow is how long a client may retry. It applies to Redis and to the database.
+	idempotencyWindow = 24 * time.Hour
+	sweepInterval     = 10 * time.Minute
+	shutdownTimeout   = 20 * time.Second
+)
+
+type config struct {
+	listenAddr  string
+	redisAddr   string
+	postgresURL string
+	sqliteFile  string // used if postgresURL is empty
+}
+
+// payFunc pays part of an order. It is a parameter only so that the demonstration can replace it.
+type payFunc func(ctx context.Context, order, cents int64) (payment, error)
+
+// serve runs the service until ctx ends.
+func serve(ctx context.Context, out io.Writer, cfg config, db *store, pay payFunc) error {
+	listener, err := net.Listen("tcp", cfg.listenAddr)
+	if err != nil {
+		return err
+	}
+	defer listener.Close()
+
+	rdb := redis.NewClient(&redis.Options{Addr: cfg.redisAddr, DialerRetries: 1})
+	defer rdb.Close()
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("payments:"), core.WithTTL(lockTTL))
+	if err != nil {
+		return err
+	}
+
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	server := &http.Server{Handler: newRouter(locks, pay), ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
+	var (
+		background sync.WaitGroup
+		serveErr   error
+	)
+	background.Go(func() { sweepPeriodically(ctx, db) })
+	background.Go(func() {
+		if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
+			serveErr = err
+			stop(err)
+		}
+	})
+	fmt.Fprintln(out, "Listening on", listener.Addr())
+	<-ctx.Done()
+
+	// Finish the requests first. Close then waits until their responses are stored in Redis.
+	shutdown, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+	defer cancel()
+	err = errors.Join(server.Shutdown(shutdown), locks.Close(shutdown))
+	background.Wait()
+	return errors.Join(serveErr, err)
+}
+
+func newRouter(locks *core.Locks, pay payFunc) http.Handler {
+	gin.SetMode(gin.ReleaseMode)
+	r := gin.New()
+	r.Use(gin.Recovery())
+
+	// The outer middleware replays the response to a retry. The inner one runs the payments of one
+	// order one at a time; Int gives /orders/042 and /orders/42 the same lock.
+	submission := ginlock.Join(currentUser, ginlock.Header("Idempotency-Key"))
+	wait := ginlock.WithAcquire(core.WithWait(10 * time.Second))
+	r.POST("/orders/:order/payments",
+		ginlock.By(submission, ginlock.WithReplay(idempotencyWindow), wait, ginlock.WithLocker(locks)),
+		ginlock.By(ginlock.Int(ginlock.Param("order")), wait, ginlock.WithLocker(locks)),
+		func(c *gin.Context) { handlePayment(c, pay) })
+	return r
+}
+
+// currentUser stands for your authentication. Without the user in the key, a stranger who knows an
+// idempotency key would get its response.
+func currentUser(*gin.Context) (string, error) { return "user:7", nil }
+
+func handlePayment(c *gin.Context, pay payFunc) {
+	order, err := strconv.ParseInt(c.Param("order"), 10, 64)
+	if err != nil {
+		c.JSON(http.StatusNotFound, gin.H{"error": errUnknownOrder.Error()})
+		return
+	}
+	var request struct {
+		Cents int64 `json:"cents"`
+	}
+	if err := c.ShouldBindJSON(&request); err != nil || request.Cents <= 0 {
+		c.JSON(http.StatusBadRequest, gin.H{"error": `the body must be like {"cents": 2500}, with a positive integer`})
+		return
+	}
+
+	paid, err := pay(c.Request.Context(), order, request.Cents)
+	switch {
+	case err == nil:
+		c.JSON(http.StatusCreated, paid)
+	case errors.Is(err, errUnknownOrder):
+		c.JSON(http.StatusNotFound, gin.H{"error": err.Error()})
+	case errors.Is(err, errOverpayment):
+		c.JSON(http.StatusConflict, gin.H{"error": err.Error()})
+	default:
+		// The middleware replaces the 500 by 422 for ErrMismatch, and by 503 for a lost lease.
+		if !errors.Is(err, sqllock.ErrMismatch) {
+			slog.Error("payment failed", "order", order, "error", err)
+		}
+		c.Status(http.StatusInternalServerError)
+		_ = c.Error(err)
+	}
+}
+
+func sweepPeriodically(ctx context.Context, db *store) {
+	for {
+		if _, err := db.dialect.Sweep(ctx, db.DB); err != nil && ctx.Err() == nil {
+			slog.Warn("expired idempotency records were not deleted", "error", err)
+		}
+		select {
+		case <-time.After(sweepInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
