@@ -2,9 +2,12 @@ package main
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -13,41 +16,30 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// scaledOperations each do something n times with n holders, waiters or keys. They call start when
-// their preparation is over.
+// scalingTimeout ends the waits of a sample that has become too slow to finish.
+const scalingTimeout = 15 * time.Second
+
+// crowd is one sample of the scaling scenario: n holders, waiters or keys in a new engine.
+type crowd struct {
+	ctx     context.Context
+	locks   *core.Locks
+	key     string
+	n       int
+	servers []*redis.Client
+
+	errors atomic.Int64
+}
+
 var scaledOperations = []struct {
 	title string
-	run   func(locks *core.Locks, key string, n int, start func())
+	run   func(*crowd) sample
 }{
-	{"a reader, among n", func(locks *core.Locks, key string, n int, start func()) {
-		start()
-		releaseEach(acquireEach(locks, slices.Repeat([]string{key}, n), core.WithShared()))
-	}},
-	{"a permit, among n", func(locks *core.Locks, key string, n int, start func()) {
-		start()
-		releaseEach(acquireEach(locks, slices.Repeat([]string{key}, n), core.WithLimit(n)))
-	}},
-	{"a fair waiter for a lock, among n", func(locks *core.Locks, key string, n int, start func()) {
-		start()
-		queueAndDrain(locks, key, n, 1, core.WithFair())
-	}},
-	{"a fair waiter for a permit, among n", func(locks *core.Locks, key string, n int, start func()) {
-		start()
-		queueAndDrain(locks, key, n, 2, core.WithFair(), core.WithLimit(2))
-	}},
-	{"a key of `AcquireAll` of n", func(locks *core.Locks, key string, n int, start func()) {
-		keys := numberedKeys(key, n)
-		start()
-		all, err := core.AcquireAll(context.Background(), locks, keys)
-		check(err)
-		check(all.Release(context.Background()))
-	}},
-	{"`ForceRelease` of one of n keys", func(locks *core.Locks, key string, n int, start func()) {
-		keys := numberedKeys(key, n)
-		acquireEach(locks, keys)
-		start()
-		inParallel(n, func(i int) { check(locks.ForceRelease(context.Background(), keys[i])) })
-	}},
+	{"a reader, among n", func(c *crowd) sample { return c.holdTogether(core.WithShared()) }},
+	{"a permit, among n", func(c *crowd) sample { return c.holdTogether(core.WithLimit(c.n)) }},
+	{"a fair waiter for a lock, among n", func(c *crowd) sample { return c.queueAndDrain(1, core.WithFair()) }},
+	{"a fair waiter for a permit, among n", func(c *crowd) sample { return c.queueAndDrain(2, core.WithFair(), core.WithLimit(2)) }},
+	{"a key of `AcquireAll` of n", (*crowd).acquireAll},
+	{"`ForceRelease` of one of n keys", (*crowd).forceReleaseEach},
 }
 
 // scaling compares the cost of one operation among 1,000 and among 10,000 of its kind.
@@ -67,46 +59,89 @@ func scaling(b *bench) {
 				check(err)
 				defer latchkitLocker{locks: locks}.close()
 
-				var finish func(int64) sample
-				op.run(locks, b.newKeyPrefix(), sizes[size], func() { finish = startSample(servers) })
-				return finish(int64(sizes[size]))
+				ctx, cancel := context.WithTimeout(context.Background(), scalingTimeout)
+				defer cancel()
+				return op.run(&crowd{ctx: ctx, locks: locks, key: b.newKeyPrefix(), n: sizes[size], servers: servers})
 			})
 		}
 		local := measure(" in process", core.Local, nil)
 		remote := measure(" on Redis", func() core.Backend { return core.Redis(rdb) }, counted)
 
 		growth := func(r results, get figure) string {
-			return number(r.median(few, get)) + " → " + number(r.median(many, get))
+			return strings.Join(r.row("", []string{few, many}, get)[1:], " → ")
 		}
 		rows = append(rows, cells(op.title, growth(local, sample.micros), growth(remote, sample.micros), growth(remote, sample.serverCPU)))
 	}
 	b.table(cells("µs for each, n = 1,000 → 10,000", "`Local()`", "Redis, wall time", "Redis, server CPU"), rows...)
 }
 
-func releaseEach(leases []*core.Lease) {
-	inParallel(len(leases), func(i int) { check(leases[i].Release(context.Background())) })
+// measure times do, which performs n operations.
+func (c *crowd) measure(do func()) sample {
+	finish := startSample(c.servers)
+	do()
+	s := finish(int64(c.n))
+	s.Errors = c.errors.Load()
+	return s
 }
 
-// queueAndDrain fills key with its holders, lets n callers queue behind them, and then lets all of
-// them through.
-func queueAndDrain(locks *core.Locks, key string, n, holders int, opts ...core.Option) {
-	opts = append(opts, core.WithWait(core.Forever))
-	blockers := acquireEach(locks, slices.Repeat([]string{key}, holders), opts...)
+func (c *crowd) count(err error) {
+	if err != nil {
+		c.errors.Add(1)
+	}
+}
 
-	var waiters sync.WaitGroup
-	for range n {
-		waiters.Go(func() {
-			lease, err := locks.Acquire(context.Background(), key, opts...)
-			check(err)
-			check(lease.Release(context.Background()))
+// holdTogether takes n leases on the key, and then releases them.
+func (c *crowd) holdTogether(mode core.Option) sample {
+	leases := make([]*core.Lease, c.n)
+	return c.measure(func() {
+		inParallel(c.n, func(i int) {
+			var err error
+			leases[i], err = c.locks.Acquire(c.ctx, c.key, mode)
+			c.count(err)
 		})
-	}
-	for localWaiters(locks) < n {
-		sleepExactly(200 * time.Microsecond)
-	}
+		inParallel(c.n, func(i int) { c.count(leases[i].Release(c.ctx)) })
+	})
+}
 
-	releaseEach(blockers)
-	waiters.Wait()
+// queueAndDrain fills the key with its holders, lets n callers queue behind them, and then lets all
+// of them through.
+func (c *crowd) queueAndDrain(holders int, opts ...core.Option) sample {
+	opts = append(opts, core.WithWait(core.Forever))
+	blockers := acquireEach(c.locks, slices.Repeat([]string{c.key}, holders), opts...)
+
+	return c.measure(func() {
+		var waiters sync.WaitGroup
+		for range c.n {
+			waiters.Go(func() {
+				lease, err := c.locks.Acquire(c.ctx, c.key, opts...)
+				c.count(errors.Join(err, lease.Release(c.ctx)))
+			})
+		}
+		for localWaiters(c.locks)+int(c.errors.Load()) < c.n {
+			sleepExactly(200 * time.Microsecond)
+		}
+
+		for _, lease := range blockers {
+			c.count(lease.Release(c.ctx))
+		}
+		waiters.Wait()
+	})
+}
+
+func (c *crowd) acquireAll() sample {
+	keys := numberedKeys(c.key, c.n)
+	return c.measure(func() {
+		all, err := core.AcquireAll(c.ctx, c.locks, keys)
+		c.count(errors.Join(err, all.Release(c.ctx)))
+	})
+}
+
+func (c *crowd) forceReleaseEach() sample {
+	keys := numberedKeys(c.key, c.n)
+	acquireEach(c.locks, keys)
+	return c.measure(func() {
+		inParallel(c.n, func(i int) { c.count(c.locks.ForceRelease(c.ctx, keys[i])) })
+	})
 }
 
 // shards measures what a lock costs the servers of a Cluster with one to three masters.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strconv"
@@ -60,6 +61,7 @@ func runWaiters(addr string) sample {
 
 // waitingBodies measures the memory of 1,000 HTTP requests of 1 MiB that wait for one lock.
 func waitingBodies(b *bench) {
+	slog.SetDefault(slog.New(slog.DiscardHandler)) // the rejections are expected
 	body := fmt.Appendf(nil, `{"order":42,"note":"%s"}`, bytes.Repeat([]byte("x"), 1<<20-64))
 	b.table(cells("1,000 waiting requests of 1 MiB", "memory, MiB", "waiting", "answered 503"),
 		queueRequests("key in the path", httplock.Param("order"), body),
