@@ -39,8 +39,8 @@ var ErrNotLeader = errors.New("gocronlock: not the leader")
 //     the engine is closed, but for at most a minute. Close the engine after the scheduler's Shutdown.
 type Elector struct {
 	firstResult chan struct{} // closed when the first attempt has succeeded or failed
-	reportFirst func()        // closes firstResult once
-	stopping    context.Context
+	firstOnce   sync.Once
+	stopping    context.Context // the context of NewElector
 
 	mu      sync.Mutex
 	current *term // nil unless this machine is the leader
@@ -70,8 +70,6 @@ type term struct {
 // The options are those of [core.Lead].
 func NewElector(ctx context.Context, locks core.Locker, key string, opts ...core.Option) *Elector {
 	e := &Elector{firstResult: make(chan struct{}), stopping: ctx}
-	e.reportFirst = sync.OnceFunc(func() { close(e.firstResult) })
-
 	go e.run(locks, key, slices.Clip(opts))
 	return e
 }
@@ -206,6 +204,8 @@ func (e *Elector) lead(lease context.Context) {
 		}
 	}
 }
+
+func (e *Elector) reportFirst() { e.firstOnce.Do(func() { close(e.firstResult) }) }
 
 // recordResult stores the error of an attempt, and logs it unless the previous attempt failed too.
 func (e *Elector) recordResult(key string, err error) {
