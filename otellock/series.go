@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/metric"
 	"go.opentelemetry.io/otel/trace"
@@ -33,7 +34,8 @@ type series struct {
 
 // The attribute values that have a series of their own.
 var (
-	lossReasons       = []string{"expired", "deleted", "taken", "unavailable", "forced", "closed"}
+	lossReasons = []string{driver.ReasonExpired, driver.ReasonDeleted, driver.ReasonTaken,
+		driver.ReasonUnavailable, driver.ReasonForced, driver.ReasonDenied, driver.ReasonClosed}
 	renewalErrorTypes = []string{"lost", "unavailable", "denied", "conflict"}
 	outcomes          = []core.Outcome{core.OutcomeAcquired, core.OutcomeReplayed, core.OutcomeContended, core.OutcomeTimeout,
 		core.OutcomeCanceled, core.OutcomeError}

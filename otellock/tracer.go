@@ -51,10 +51,11 @@ func New(opts ...Option) *Tracer {
 	t.zero = newCounter(t.metricAttributes)
 	t.otherGrants = newCounter(t.metricAttributes)
 
+	version := scopeVersion()
 	if _, isNoop := t.tracerProvider.(noop.TracerProvider); !isNoop {
-		t.tracer = t.tracerProvider.Tracer(ScopeName, trace.WithInstrumentationVersion(Version))
+		t.tracer = t.tracerProvider.Tracer(ScopeName, trace.WithInstrumentationVersion(version))
 	}
-	meter := t.meterProvider.Meter(ScopeName, metric.WithInstrumentationVersion(Version))
+	meter := t.meterProvider.Meter(ScopeName, metric.WithInstrumentationVersion(version))
 	t.instruments = newInstruments(meter)
 	t.registerCallback(meter)
 	return t

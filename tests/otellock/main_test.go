@@ -140,7 +140,7 @@ func (l *fixture) collect() map[string]metricdata.Aggregation {
 	}
 	byName := make(map[string]metricdata.Aggregation)
 	for _, scope := range all.ScopeMetrics {
-		if scope.Scope.Name != ScopeName || scope.Scope.Version != Version {
+		if scope.Scope.Name != ScopeName || scope.Scope.Version != "(devel)" { // the test is built from a directory
 			l.t.Errorf("scope %q %q", scope.Scope.Name, scope.Scope.Version)
 		}
 		for _, m := range scope.Metrics {

@@ -42,7 +42,7 @@ const (
 
 // The attribute values that have a series of their own.
 var (
-	lossReasons       = []string{"expired", "deleted", "taken", "unavailable", "forced", "closed"}
+	lossReasons       = []string{"expired", "deleted", "taken", "unavailable", "forced", "denied", "closed"}
 	renewalErrorTypes = []string{"lost", "unavailable", "denied", "conflict"}
 	breakerStates     = []string{"closed", "open", "half-open"}
 	grantReasons      = []string{"open", "half-open", other}
