@@ -30,11 +30,9 @@ type orders struct {
 }
 
 func startOrders(redisAddr string, tp trace.TracerProvider) (*orders, error) {
-	// With these two, locks use this very client, and its hooks see their commands.
+	// Before go-redis 9.24, hooks see the commands of locks only with the last two options.
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1, ContextTimeoutEnabled: true, MaxRetries: -1})
-	// No statements: a lock's owner is among the arguments of its commands, and is a secret.
-	if err := redisotel.InstrumentTracing(rdb, redisotel.WithTracerProvider(tp),
-		redisotel.WithDBStatement(false), redisotel.WithCallerEnabled(false)); err != nil {
+	if err := redisotel.InstrumentTracing(rdb, redisotel.WithTracerProvider(tp), redisotel.WithCallerEnabled(false)); err != nil {
 		return nil, err
 	}
 
