@@ -1,19 +1,19 @@
 version: "2"
 
 run:
-  build-tags: [nomsgpack, lint] # as make test builds, but without SQLite
+  build-tags: [nomsgpack, lint] # the tags of make test; lint leaves out the SQLite driver, which is slow to analyze
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused
   enable: [errorlint, misspell, unparam]
   settings:
     errorlint:
-      comparison: false # a cause is compared with the very value that the code beside it has set
+      comparison: false # causes are compared with the exact values that the same package sets
     staticcheck:
-      checks: [all, -QF*, -ST1020, -ST1021, -ST1022] # one comment in front of a group of names says more than the same words before each
+      checks: [all, -QF*, -ST1020, -ST1021, -ST1022] # allows one doc comment for a group of names
   exclusions:
-    presets: [std-error-handling] # nothing is to be done about a Close that fails, nor about a terminal that takes no more
+    presets: [std-error-handling] # errors of Close and of printing cannot be handled
     rules:
-      # Tests and their helpers look at what comes of a step, not at its error; and what all of them give alike still tells the reader.
+      # Tests check the effect of a step instead of its error, and spell out constant arguments for the reader.
       - path: (_test\.go|test/.*|^cmd/.*)$
         linters: [errcheck, unparam]

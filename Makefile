@@ -1,92 +1,139 @@
-# make test is the whole check, on a fresh machine too: it installs what is missing first. -count=1, for go test would take an
-# old result of tests/ for good although the documentation, or the library's go.mod, has changed: it knows of files in the
-# same module only.
+# Run `make help` for the list of targets. A comment that begins with ## describes its target there.
 
-.PHONY: test oldest oldest-build oldest-store oldest-adapters oldest-echo5 quick lint fuzz model bench test-servers test-ui pictures chaos soak sim mutants
+.DEFAULT_GOAL := test
 
-# All of it is built alike, so that each package is compiled once: with the race detector; without inlining, which is a fourth of the
-# compiler's work, and without DWARF, a sixth; and without gin's MessagePack, which takes as long to compile as go-redis. With fewer
-# garbage collections the compiler saves another sixth, and the linters more. Redis is installed beside the linters, which want a C
-# compiler only. -p 7 is for packages that wait more than they work: 109 s on two cores, where -p 4 takes 128. While they wait, the oldest
-# versions are compiled.
-test: export GOFLAGS := $(shell go env GOFLAGS) -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
-test: export GOGC := 400
-test: export GOMEMLIMIT := 3GiB
-test:
+FUZZTIME ?= 30s
+ROUNDS ?= 5
+CHAOS ?= 30m
+SOAK ?= 5m
+STORM ?= 40s
+SIM ?= 1m
+
+# The databases on which the tests of sqllock must run. SQLite always runs.
+LATCHKIT_DATABASES ?= postgres
+
+# The published modules other than the root.
+NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
+
+# The checks share their build flags, so that each package is compiled once. Inlining and DWARF are
+# off because they are two fifths of the compiler's work, and gin's MessagePack support because it
+# takes as long to compile as go-redis. Fewer garbage collections save another sixth.
+CHECKS := ci test conformance lint vet oldest
+BUILD_FLAGS := -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
+USER_FLAGS := $(shell go env GOFLAGS)
+$(CHECKS): export GOFLAGS := $(if $(findstring nomsgpack,$(USER_FLAGS)),$(USER_FLAGS),$(USER_FLAGS) $(BUILD_FLAGS))
+$(CHECKS): export GOGC := 400
+$(CHECKS): export GOMEMLIMIT := 3GiB
+
+# go test hides the output of a package that passes, including its reasons for skipping.
+HISTORY_NOTICE := git cat-file -e '95b3d6e^{commit}' 2>/dev/null || \
+	echo 'SKIPPED: tests/compat needs the git history; use a full clone, or run git fetch --unshallow' >&2
+
+.PHONY: help
+help: ## List the targets
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+# The servers are installed while Go compiles, which needs only the C compiler.
+# -count=1: Go's test cache does not notice a change to the documentation or to another module.
+# -p 7: most packages wait more than they compute. The oldest versions are compiled in that time.
+.PHONY: test
+test: ## Run all tests with the race detector; installs Redis and PostgreSQL if they are missing
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
-	internal/tools/install-redis.sh & internal/tools/lint.sh && wait $$!
+	$(MAKE) servers & go build work && wait $$!
 	GOWORK=off nice -n 19 go build ./... & \
-	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_REQUIRE_PROMTOOL=$(CI) go test -p 7 -vet=off -count=1 work && wait $$!
+	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_REQUIRE_PROMTOOL=$(CI) LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) \
+		go test -p 7 -vet=off -count=1 work && wait $$!
 	$(MAKE) -j3 oldest
+	@$(HISTORY_NOTICE)
 
-# The library and echo5lock with the oldest versions that their go.mod allow; in the workspace it has the newest. All compiles
-# with them, and the packages that call them work. That go-redis has a race of its own between the connections of a Cluster's client.
+.PHONY: servers
+servers:
+	internal/tools/install-redis.sh
+	internal/tools/install-databases.sh $(LATCHKIT_DATABASES)
+
+.PHONY: quick
+quick: ## Run the tests without the race detector; skips those whose server is not installed
+	go test -count=1 work
+	@$(HISTORY_NOTICE)
+
+.PHONY: ci
+ci: ## Run what CI runs: test with MariaDB too, conformance, vet and lint
+	$(MAKE) test LATCHKIT_DATABASES=postgres,mariadb
+	$(MAKE) conformance vet lint
+
+.PHONY: conformance
+conformance: servers ## Run the suite of core/locktest on every backend and topology
+	LATCHKIT_REQUIRE_REDIS=1 go test -count=1 -vet=off ./core/locktest -run '^TestRun$$' -parallel 9 -locktest.all
+
+.PHONY: lint
+lint: ## Run golangci-lint on all modules; installs it if it is missing
+	internal/tools/lint.sh
+
+.PHONY: vet
+vet: ## Run go vet on all modules, and check the formatting
+	go vet work
+	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "run gofmt on: $$unformatted" >&2; exit 1; }
+
+# Outside the workspace a module gets the oldest versions that its go.mod allows. Races are not
+# reported, because that go-redis has one of its own between the connections of a Cluster client.
+.PHONY: oldest oldest-build oldest-store oldest-adapters $(NESTED:%=oldest-%)
 oldest: export GORACE := report_bugs=0
-oldest: oldest-store oldest-adapters oldest-echo5
+oldest: oldest-store oldest-adapters $(NESTED:%=oldest-%) ## Test the published modules with the oldest versions of their dependencies
 oldest-build:
 	GOWORK=off go build ./...
 oldest-store: oldest-build
 	GOWORK=off go test -vet=off ./core/internal/redisstore -run '^Test(Server|Cluster|LostReplies|Hooks)'
 oldest-adapters: oldest-build
 	GOWORK=off go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./otellock
-oldest-echo5: oldest-build
-	cd echo5lock && GOWORK=off go test -vet=off .
+$(NESTED:%=oldest-%): oldest-%: oldest-build
+	cd $* && GOWORK=off go test -vet=off ./...
 
-# Without Redis the tests that need it are skipped.
-quick:
-	go test -count=1 work
-
-lint:
-	internal/tools/lint.sh
-
-# Each fuzz target for FUZZTIME. A plain go test runs their seeds only.
-FUZZTIME ?= 30s
-fuzz:
-	internal/tools/fuzz.sh $(FUZZTIME)
-
-# The packages that speak to Redis, on the Redis and Valkey of other Debian suites, which it unpacks into a cache folder.
-test-servers:
+.PHONY: test-servers
+test-servers: ## Test on other versions of Redis and Valkey, and through PgBouncer
 	internal/tools/test-servers.sh
+	internal/tools/install-databases.sh postgres pgbouncer
+	LATCHKIT_DATABASES=pgbouncer go test -count=1 ./tests/sqllock
 
-# Side by side with other libraries, on servers that it starts; a few minutes on a quiet machine. ONLY=one,many runs
-# those scenarios alone. bench/results then holds the table, what benchstat reads, and the chart of the README.
-bench:
-	internal/tools/install-redis.sh
-	cd bench && go build -o results/bench . && results/bench -only "$(ONLY)" -rounds $(ROUNDS)
-ROUNDS ?= 7
-ONLY ?=
-
-# The page of httplock.DebugHandler in a real Chromium, which it installs. Pictures of it are in httplock/_artifacts.
-test-ui:
+.PHONY: test-ui
+test-ui: ## Test the debug page in Chromium, which it installs; screenshots go to httplock/_artifacts
 	internal/tools/install-chromium.sh
 	mkdir -p httplock/_artifacts
 	LATCHKIT_UI=$(CURDIR)/httplock/_artifacts go test -count=1 -run InABrowser ./httplock
 
-# The pictures of that page in the README.
-pictures: test-ui
+.PHONY: pictures
+pictures: test-ui ## Update the screenshots in docs/images
 	install -m644 httplock/_artifacts/locks-*.png docs/images
 
-# What a RedLock can come to, explored: tens of millions of states, in some minutes and some GB. A plain go test explores
-# the small models only.
-model:
+.PHONY: fuzz
+fuzz: ## Run each fuzz target for FUZZTIME (30s)
+	internal/tools/fuzz.sh $(FUZZTIME)
+
+.PHONY: bench
+bench: servers ## Measure scaling, compare with other libraries, and update the figures; ONLY=a,b selects scenarios
+	go test ./core -run '^$$' -bench '^BenchmarkScale' -benchtime 1x
+	cd bench && go build -o results/bench . && results/bench -only "$(ONLY)" -rounds $(ROUNDS)
+
+.PHONY: model
+model: ## Explore the large models of RedLock; takes minutes and several GB
 	go test ./tests/model -count=1 -v -timeout 1h -long
 
-# Random faults on real servers for CHAOS, from SEED, and the table of what came of them.
-CHAOS ?= 30m
-chaos:
+.PHONY: chaos
+chaos: ## Inject random faults into real servers for CHAOS (30m); SEED repeats a run
 	go test ./tests/chaos -run '^TestChaos$$' -timeout 0 -v -chaos.duration $(CHAOS) -chaos.seed $(or $(SEED),0) -chaos.table $(CURDIR)/chaos.md
 	cat chaos.md
 
-# 100,000 leases for SOAK, and all the locks beside them that fit in.
-SOAK ?= 5m
-soak:
+.PHONY: soak
+soak: ## Hold 100,000 leases under load for SOAK (5m)
 	go test ./tests/load -timeout 0 -v -load.duration $(SOAK)
 
-# The engine under faults in simulated time, for SIM: in new worlds until one breaks, or in world SEED again and again.
-SIM ?= 1m
-sim:
+.PHONY: storm
+storm: servers ## Submit payments through sqllock under faults for STORM (40s)
+	go test ./tests/sqllock -run '^TestStorm$$' -count=1 -timeout 0 -v -storm.duration $(STORM)
+
+.PHONY: sim
+sim: ## Run the engine under faults in simulated time for SIM (1m); SEED repeats one run
 	go test ./core/internal/sim -run '^TestSimulation$$' -count=1 -timeout 0 -v -sim.from 0 -sim.for $(SIM) -sim.seed "$(SEED)"
 
-# Broken variants of the library: the simulation must find each. ONLY=words runs those whose name has them.
-mutants:
+.PHONY: mutants
+mutants: ## Check that the simulation finds deliberate bugs; ONLY=words selects by name
 	go test ./core/internal/sim -run '^TestMutantsAreFound$$/$(ONLY)' -count=1 -timeout 0 -v -sim.mutants

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Installs the Chromium that `make test-ui` looks at pages with, if this machine has none.
+# Installs Chromium for `make test-ui`, unless a browser is installed already.
 set -euo pipefail
 
 have() { command -v "$1" >/dev/null 2>&1; }
@@ -15,6 +15,6 @@ if have apt-get; then
 elif have brew; then
   brew install --cask chromium
 else
-  echo "install-chromium: please install Chromium, or set LATCHKIT_CHROMIUM to the path of one" >&2
+  echo "install-chromium: please install Chromium, or set LATCHKIT_CHROMIUM to its path" >&2
   exit 1
 fi

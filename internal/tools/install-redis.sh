@@ -1,26 +1,27 @@
 #!/usr/bin/env bash
-# Installs what the tests need and this machine lacks: redis-server, and a C compiler, without which Go has no race
-# detector. On Debian also what a few tests want: libfaketime for those that change a server's clock, and promtool for
-# that of the alert rules. The tests start their own servers, so nothing is left running as a service.
+# Installs the missing prerequisites of the tests: redis-server, and a C compiler for the race
+# detector. On Debian it also installs two optional ones: libfaketime, to change a server's clock,
+# and promtool, to test the alert rules. The tests start their own servers, so no service is left
+# running.
 set -euo pipefail
 
 main() {
-  if have "${LATCHKIT_REDIS_SERVER:-redis-server}" && have_cc && have_wanted; then
+  if have "${LATCHKIT_REDIS_SERVER:-redis-server}" && have_cc && have_optional; then
     return
   fi
   case "$(uname -s)" in
-    Linux) on_debian ;;
-    Darwin) on_mac ;;
-    *) by_hand ;;
+    Linux) install_on_debian ;;
+    Darwin) install_on_mac ;;
+    *) explain_and_fail ;;
   esac
-  have "${LATCHKIT_REDIS_SERVER:-redis-server}" || by_hand
+  have "${LATCHKIT_REDIS_SERVER:-redis-server}" || explain_and_fail
 }
 
 have() { command -v "$1" >/dev/null 2>&1; }
 
 have_cc() { have "${CC:-cc}" || have gcc || have clang; }
 
-have_wanted() { [ "$(uname -s)" != Linux ] || { have_faketime && have promtool; }; }
+have_optional() { [ "$(uname -s)" != Linux ] || { have_faketime && have promtool; }; }
 
 have_faketime() {
   compgen -G '/usr/lib*/faketime/libfaketime.so.1' >/dev/null ||
@@ -28,26 +29,27 @@ have_faketime() {
     compgen -G '/usr/local/lib/faketime/libfaketime.so.1' >/dev/null
 }
 
-on_debian() {
-  local needed=() wanted=()
-  have "${LATCHKIT_REDIS_SERVER:-redis-server}" || needed+=(redis-server)
-  have_cc || needed+=(gcc libc6-dev)
-  have_faketime || wanted+=(libfaketime)
-  have promtool || wanted+=(prometheus)
+install_on_debian() {
+  local required=() optional=()
+  have "${LATCHKIT_REDIS_SERVER:-redis-server}" || required+=(redis-server)
+  have_cc || required+=(gcc libc6-dev)
+  have_faketime || optional+=(libfaketime)
+  have promtool || optional+=(prometheus)
 
-  if [ "${#needed[@]}" != 0 ]; then
-    have apt-get || by_hand
-    apt "${needed[@]}"
+  if [ "${#required[@]}" != 0 ]; then
+    have apt-get || explain_and_fail
+    apt_install "${required[@]}"
   fi
-  # What is merely wanted is worth neither a question for a password nor a failure.
-  if [ "${#wanted[@]}" != 0 ]; then
-    { have apt-get && as_root_silently true && apt "${wanted[@]}"; } || true
-    have_wanted || echo "install-redis: a few tests are skipped for want of: ${wanted[*]}" >&2
+
+  # Optional packages cause neither a password prompt nor a failure.
+  if [ "${#optional[@]}" != 0 ]; then
+    { have apt-get && as_root_silently true && apt_install "${optional[@]}"; } || true
+    have_optional || echo "install-redis: some tests will be skipped without: ${optional[*]}" >&2
   fi
 }
 
-# apt installs packages and keeps Debian from starting their services, now and at the next boot.
-apt() {
+# apt_install installs packages and keeps Debian from starting their services, now and at the next boot.
+apt_install() {
   local policy=/usr/sbin/policy-rc.d service
   echo "install-redis: installing $*" >&2
   as_root apt-get update -qq
@@ -71,13 +73,13 @@ as_root_silently() {
   if [ "$(id -u)" = 0 ]; then "$@"; else have sudo && sudo -n "$@" 2>/dev/null; fi
 }
 
-# brew starts no service by itself.
-on_mac() {
-  have brew || by_hand
+# Homebrew does not start the service.
+install_on_mac() {
+  have brew || explain_and_fail
   have "${LATCHKIT_REDIS_SERVER:-redis-server}" || brew install redis
 }
 
-by_hand() {
+explain_and_fail() {
   cat >&2 <<'TXT'
 install-redis: cannot install Redis on this system.
 Please install redis-server 7.0 or newer (on macOS with Homebrew: brew install redis) and a C compiler, or set

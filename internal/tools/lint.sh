@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Runs golangci-lint on all modules. It is installed once into a cache folder: built by conda-forge where there is micromamba, and else
-# by Go, which takes some minutes.
+# Runs golangci-lint on all modules. The first run installs it into a cache directory: from
+# conda-forge if micromamba is available, and otherwise with go install, which takes a few minutes.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -12,5 +12,7 @@ if [ ! -x "$home/bin/golangci-lint" ]; then
   micromamba create -y -q -p "$home" -c conda-forge "golangci-lint=$version" ||
     GOTOOLCHAIN=auto GOWORK=off GOFLAGS='' GOBIN=$home/bin go install "github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$version"
 fi
-export GOLANGCI_LINT_CACHE=$home/cache$PWD # one for each checkout: else it tells of files in another, which may be gone
+
+# Each checkout has its own cache, because cached findings name the files of the checkout.
+export GOLANGCI_LINT_CACHE=$home/cache$PWD
 go list -m -f '{{.Dir}}/...' | xargs "$home/bin/golangci-lint" run
