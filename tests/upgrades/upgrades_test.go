@@ -1,4 +1,5 @@
-// Package upgrades holds the library to a promise: a service that imports it keeps the versions of everything else.
+// Package upgrades checks that a service keeps the versions of its dependencies when it imports
+// latchkit. It needs a module proxy, or a module cache that has those versions.
 package upgrades
 
 import (
@@ -9,112 +10,156 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
 
 const (
-	module = "github.com/latchkit/latchkit"
-	root   = "../.."
+	rootModule = "github.com/latchkit/latchkit"
+	repository = "../.."
 )
 
-// services are as they were written in December 2025, or when their framework came out: which of our modules each imports whole,
-// what else, and with which versions.
-var services = map[string]struct {
-	ours              []string
-	imports, requires []string
-}{
-	"everything": {
-		[]string{"."},
-		[]string{"github.com/gin-gonic/gin", "github.com/labstack/echo/v4", "github.com/redis/go-redis/v9", "google.golang.org/grpc",
-			"google.golang.org/protobuf/proto", "go.opentelemetry.io/otel", "go.opentelemetry.io/otel/sdk/trace"},
-		[]string{"github.com/gin-gonic/gin@v1.11.0", "github.com/labstack/echo/v4@v4.14.0", "github.com/redis/go-redis/v9@v9.17.2",
-			"google.golang.org/grpc@v1.77.0", "google.golang.org/protobuf@v1.36.11", "go.opentelemetry.io/otel@v1.39.0",
-			"go.opentelemetry.io/otel/sdk@v1.39.0"},
-	},
-	"gin":  {[]string{"."}, []string{"github.com/gin-gonic/gin"}, []string{"github.com/gin-gonic/gin@v1.11.0"}},
-	"echo": {[]string{"."}, []string{"github.com/labstack/echo/v4"}, []string{"github.com/labstack/echo/v4@v4.14.0"}},
-	"grpc": {[]string{"."}, []string{"google.golang.org/grpc"}, []string{"google.golang.org/grpc@v1.77.0"}},
-	"echo v5": {
-		[]string{".", "echo5lock"},
-		[]string{"github.com/labstack/echo/v5", "github.com/labstack/echo/v5/middleware", "github.com/redis/go-redis/v9", "go.opentelemetry.io/otel"},
-		[]string{"github.com/labstack/echo/v5@v5.3.1", "github.com/redis/go-redis/v9@v9.17.2", "go.opentelemetry.io/otel@v1.39.0"},
-	},
+// A service is a user's module before it imports latchkit.
+type service struct {
+	nested   string   // the directory of the nested module that it imports besides the root, if any
+	packages []string // its imports, as module@version or module//package@version
+}
+
+// The versions are those of December 2025, or the oldest that an adapter supports.
+var services = map[string]service{
+	"everything": {packages: []string{
+		"github.com/gin-gonic/gin@v1.11.0",
+		"github.com/labstack/echo/v4@v4.14.0",
+		"github.com/redis/go-redis/v9@v9.17.2",
+		"google.golang.org/grpc@v1.77.0",
+		"google.golang.org/protobuf//proto@v1.36.11",
+		"go.opentelemetry.io/otel@v1.39.0",
+		"go.opentelemetry.io/otel/sdk//trace@v1.39.0",
+	}},
+	"gin":  {packages: []string{"github.com/gin-gonic/gin@v1.11.0"}},
+	"echo": {packages: []string{"github.com/labstack/echo/v4@v4.14.0"}},
+	"grpc": {packages: []string{"google.golang.org/grpc@v1.77.0"}},
+	"echo v5": {"echo5lock", []string{
+		"github.com/labstack/echo/v5//middleware@v5.3.1",
+		"github.com/redis/go-redis/v9@v9.17.2",
+		"go.opentelemetry.io/otel@v1.39.0",
+	}},
+	"gocron": {"contrib/gocronlock", []string{
+		"github.com/go-co-op/gocron/v2@v2.16.2",
+		"github.com/redis/go-redis/v9@v9.17.2",
+	}},
+	"connect": {"contrib/connectlock", []string{
+		"connectrpc.com/connect@v1.16.2",
+		"google.golang.org/protobuf//proto@v1.36.11",
+		"github.com/redis/go-redis/v9@v9.17.2",
+	}},
 }
 
 func TestNothingIsUpgraded(t *testing.T) {
-	checkout, err := filepath.Abs(root)
+	checkout, err := filepath.Abs(repository)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, service := range services {
+
+	for name, s := range services {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+
 			dir := t.TempDir()
-			write(t, dir, "go.mod", "module service\n\ngo 1.25.0\n")
-			write(t, dir, "main.go", program(service.imports))
-			for _, required := range service.requires {
-				mustRun(t, dir, "mod", "edit", "-require="+required)
-			}
-			if out, err := run(dir, "mod", "tidy"); err != nil {
-				fmt.Fprintf(os.Stderr, "SKIPPED %s: whether a service is upgraded shows with a module proxy only\n%s", t.Name(), out)
-				t.Skip("no module proxy")
-			}
+			imports := s.create(t, dir)
 			before := requirements(t, dir)
 
-			imports := service.imports
-			for _, ours := range service.ours {
-				imports = append(imports, packages(t, filepath.Join(checkout, ours))...)
-				mustRun(t, dir, "mod", "edit", "-replace="+path.Join(module, ours)+"="+filepath.Join(checkout, ours))
+			for _, ours := range slices.Compact([]string{"", s.nested}) {
+				source := filepath.Join(checkout, ours)
+				imports = append(imports, publicPackages(t, source)...)
+				runGo(t, dir, "mod", "edit", "-replace="+path.Join(rootModule, ours)+"="+source)
 			}
-			write(t, dir, "main.go", program(imports))
-			mustRun(t, dir, "mod", "tidy")
+			tidyWith(t, dir, imports)
 			after := requirements(t, dir)
-			for required, version := range before {
-				if after[required] != version {
-					t.Errorf("%s: %s has become %s", required, version, after[required])
+
+			for module, version := range before {
+				if after[module] != version {
+					t.Errorf("%s is upgraded from %s to %s", module, version, after[module])
 				}
 			}
-			if len(before) < 5 || after[module] == "" {
-				t.Errorf("before %v, after %v", before, after)
+			if len(before) < 5 || after[path.Join(rootModule, s.nested)] == "" {
+				t.Errorf("the requirements are incomplete: before %v, after %v", before, after)
 			}
 		})
 	}
 }
 
-// packages are those of a module that a service can import.
-func packages(t *testing.T, dir string) (paths []string) {
-	t.Helper()
-	for _, line := range strings.Split(mustRun(t, dir, "list", "-f", "{{.Name}} {{.ImportPath}}", "./..."), "\n") {
-		name, path, found := strings.Cut(line, " ")
-		if found && name != "main" && !strings.Contains(path, "/internal/") {
-			paths = append(paths, path)
+func TestEveryNestedModuleHasAService(t *testing.T) {
+	covered := map[string]bool{"bench": true, "examples": true, "tests": true} // these are not published
+	for _, s := range services {
+		covered[s.nested] = true
+	}
+
+	for module := range strings.FieldsSeq(runGoWith(t, repository, nil, "list", "-m")) {
+		if dir := strings.TrimPrefix(strings.TrimPrefix(module, rootModule), "/"); !covered[dir] {
+			t.Errorf("no service imports %s", module)
 		}
 	}
-	if len(paths) == 0 {
+}
+
+// create writes the service into dir, and returns its imports.
+func (s service) create(t *testing.T, dir string) (imports []string) {
+	t.Helper()
+
+	goMod := "module service\n\ngo 1.25.0\n"
+	for _, entry := range s.packages {
+		pkg, version, _ := strings.Cut(entry, "@")
+		module, subdir, _ := strings.Cut(pkg, "//")
+		goMod += "require " + module + " " + version + "\n"
+		imports = append(imports, path.Join(module, subdir))
+	}
+
+	writeFile(t, filepath.Join(dir, "go.mod"), goMod)
+	tidyWith(t, dir, imports)
+	return imports
+}
+
+// tidyWith gives the module in dir a program with the imports, and runs go mod tidy.
+func tidyWith(t *testing.T, dir string, imports []string) {
+	t.Helper()
+
+	program := "package main\n\n"
+	for _, importPath := range imports {
+		program += fmt.Sprintf("import _ %q\n", importPath)
+	}
+	writeFile(t, filepath.Join(dir, "main.go"), program+"\nfunc main() {}\n")
+	runGo(t, dir, "mod", "tidy")
+}
+
+// publicPackages returns the packages of the module in dir that a service can import.
+func publicPackages(t *testing.T, dir string) (importPaths []string) {
+	t.Helper()
+
+	for line := range strings.SplitSeq(runGo(t, dir, "list", "-f", "{{.Name}} {{.ImportPath}}", "./..."), "\n") {
+		name, importPath, found := strings.Cut(line, " ")
+		if found && name != "main" && !strings.Contains(importPath, "/internal/") {
+			importPaths = append(importPaths, importPath)
+		}
+	}
+	if len(importPaths) == 0 {
 		t.Fatalf("%s has no packages", dir)
 	}
-	return paths
+	return importPaths
 }
 
-func program(imports []string) string {
-	text := "package main\n\n"
-	for _, path := range imports {
-		text += fmt.Sprintf("import _ %q\n", path)
-	}
-	return text + "\nfunc main() {}\n"
-}
-
-// requirements are the versions in a go.mod by their modules, and that of Go.
+// requirements returns the versions in a go.mod by module path, and the Go version under "go".
 func requirements(t *testing.T, dir string) map[string]string {
 	t.Helper()
+
 	var file struct {
 		Go      string
 		Require []struct{ Path, Version string }
 	}
-	if err := json.Unmarshal([]byte(mustRun(t, dir, "mod", "edit", "-json")), &file); err != nil {
+	if err := json.Unmarshal([]byte(runGo(t, dir, "mod", "edit", "-json")), &file); err != nil {
 		t.Fatal(err)
 	}
+
 	versions := map[string]string{"go": file.Go}
 	for _, r := range file.Require {
 		versions[r.Path] = r.Version
@@ -122,31 +167,32 @@ func requirements(t *testing.T, dir string) map[string]string {
 	return versions
 }
 
-func write(t *testing.T, dir, name, text string) {
+func writeFile(t *testing.T, name, text string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+
+	if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func mustRun(t *testing.T, dir string, args ...string) string {
+// runGo runs the go command outside the workspace, and returns its output.
+func runGo(t *testing.T, dir string, args ...string) string {
 	t.Helper()
-	out, err := run(dir, args...)
-	if err != nil {
-		t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return out
+
+	return runGoWith(t, dir, []string{"GOWORK=off"}, args...)
 }
 
-// run returns what the go command prints, or says when it fails.
-func run(dir string, args ...string) (string, error) {
+func runGoWith(t *testing.T, dir string, env []string, args ...string) string {
+	t.Helper()
+
+	var stdout, stderr bytes.Buffer
 	cmd := exec.Command("go", args...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOWORK=off")
-	var stdout, stderr bytes.Buffer
+	cmd.Env = append(cmd.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
+
 	if err := cmd.Run(); err != nil {
-		return stderr.String(), err
+		t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, &stderr)
 	}
-	return stdout.String(), nil
+	return stdout.String()
 }
