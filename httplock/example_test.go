@@ -326,6 +326,18 @@ func ExampleRefusalOf() {
 	// 201
 }
 
+// A handler that calls a key function itself rejects a bad key as the middleware would.
+func ExampleRefusalOfKey() {
+	user := func(*http.Request) (string, error) { return "", errors.New("nobody is logged in") }
+
+	r := httptest.NewRequest(http.MethodPost, "/checkout", nil)
+	if _, err := user(r); err != nil {
+		refusal := httplock.RefusalOfKey(r.Context(), err)
+		fmt.Println(refusal.Status, refusal.Title)
+	}
+	// Output: 400 The request has no usable key
+}
+
 func ExampleRefusal() {
 	refusal := httplock.RefusalOf(context.Background(), core.ErrUnavailable)
 	fmt.Println(refusal.Status, refusal.Title, refusal.RetryAfter)

@@ -40,6 +40,12 @@ func TestRequire(t *testing.T) {
 	}
 }
 
+// leave ends an admission whose handler produced response.
+func leave(a *Admission, success bool, response []byte) {
+	a.Conclude(Report{Reply: OKReply, Accepted: success, Encode: func() []byte { return response }})
+	a.Release()
+}
+
 func endedBy(cause error) context.Context {
 	ctx, stop := context.WithCancelCause(context.Background())
 	stop(cause)
@@ -105,7 +111,7 @@ func TestRefuseKey(t *testing.T) {
 	}
 }
 
-func TestLeave(t *testing.T) {
+func TestRelease(t *testing.T) {
 	locks := locktest.New(t)
 	ctx := context.Background()
 	for _, c := range []struct {
@@ -138,26 +144,26 @@ func TestLeave(t *testing.T) {
 			if c.dead {
 				cancel()
 			}
-			admission.Leave(c.success, nil)
+			leave(admission, c.success, nil)
 			admission, v = g.Enter(ctx, pay)
 			if c.want == 0 && v != nil || c.want != 0 && (v == nil || v.Reason != c.want) {
 				t.Errorf("the next: %+v, want %v", v, c.want)
 			}
 			if v == nil {
-				admission.Leave(false, nil)
+				admission.Release()
 			}
 		})
 	}
 }
 
 // The work counts as done even if its response cannot be stored.
-func TestLeave_ResponseTooLarge(t *testing.T) {
+func TestRelease_ResponseTooLarge(t *testing.T) {
 	g := Guard{Locker: locktest.New(t), Replay: time.Minute}
 	admission, v := g.Enter(context.Background(), Request{Key: "submission"})
 	if v != nil {
 		t.Fatal(v)
 	}
-	admission.Leave(true, make([]byte, core.MaxResult+1))
+	leave(admission, true, make([]byte, core.MaxResult+1))
 	if _, v = g.Enter(context.Background(), Request{Key: "submission"}); v == nil || v.Reason != Completed {
 		t.Errorf("the next: %+v, want %v", v, Completed)
 	}
@@ -177,12 +183,12 @@ func TestCooldown_NeverOnResource(t *testing.T) {
 		if v != nil {
 			t.Fatalf("%s: %+v", operation, v)
 		}
-		admission.Leave(true, nil)
+		leave(admission, true, nil)
 	}
 }
 
 // The client may retry when the handler reports the end of any lease.
-func TestLost(t *testing.T) {
+func TestConclude_LeaseLost(t *testing.T) {
 	locks := locktest.New(t)
 	ctx := context.Background()
 	g := &Guard{Locker: locks, RetryAfter: 3 * time.Second}
@@ -190,11 +196,11 @@ func TestLost(t *testing.T) {
 	if v != nil {
 		t.Fatal(v)
 	}
-	defer admission.Leave(false, nil)
-	if v := admission.Lost(context.Canceled); v != nil {
+	defer admission.Release()
+	if v := admission.Conclude(Report{Err: context.Canceled}); v != nil {
 		t.Errorf("a live lease: %+v", v)
 	}
-	if v := admission.Lost(errors.Join(errors.New("other"), core.ErrMaxHold)); v == nil || v.Reason != LeaseLost {
+	if v := admission.Conclude(Report{Err: errors.Join(errors.New("other"), core.ErrMaxHold)}); v == nil || v.Reason != LeaseLost {
 		t.Errorf("another lease: %+v", v)
 	}
 	if err := locks.ForceRelease(ctx, "k"); err != nil {
@@ -202,9 +208,9 @@ func TestLost(t *testing.T) {
 	}
 	<-admission.Context().Done()
 	for err, want := range map[error]bool{
-		context.Canceled: true, context.Cause(admission.Context()): true, errors.New("other"): false, nil: false,
+		context.Canceled: true, context.Cause(admission.Context()): true, errors.New("other"): false, nil: true,
 	} {
-		v := admission.Lost(err)
+		v := admission.Conclude(Report{Err: err})
 		if (v != nil) != want {
 			t.Errorf("%v: %+v", err, v)
 		}
@@ -222,7 +228,7 @@ func TestEnter_WriterInsideReader(t *testing.T) {
 	if v != nil {
 		t.Fatal(v)
 	}
-	defer admission.Leave(false, nil)
+	defer admission.Release()
 	inner := Guard{Locker: locks}
 	if _, v = inner.Enter(admission.Context(), Request{Key: "k"}); v == nil || v.Reason != Misuse || v.RetryAfter != 0 {
 		t.Errorf("%+v, want %v", v, Misuse)
@@ -242,7 +248,7 @@ func TestEnter_OptionsAreNotShared(t *testing.T) {
 	if v != nil {
 		t.Fatal(v)
 	}
-	admission.Leave(true, nil) // no lock was needed
+	leave(admission, true, nil) // no lock was needed
 }
 
 // slowClock is a context that ends a moment after its deadline, as any does.

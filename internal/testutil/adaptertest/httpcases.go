@@ -55,6 +55,12 @@ var httpCases = []struct {
 	{"a handler that says nothing when its lock is lost", lostWithoutAWord},
 	{"what success is", successSet},
 	{"a cooldown around a router", cooldownAroundARouter},
+	{"the response ends after the release", responseEndsAfterRelease},
+	{"replay: an encoded body and another client", encodedForAnotherClient},
+	{"replay: values added to outer headers", addedHeaderValues},
+	{"replay: a mismatch is never stored", mismatchIsNeverStored},
+	{"replay: the handler sees its submission", handlerSeesSubmission},
+	{"replay: an error after the response", errorAfterResponse},
 	{"server-sent events", serverSentEvents},
 	{"R16 websocket", upgrade},
 }

@@ -1,0 +1,182 @@
+package stacks_test
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gin-gonic/gin"
+	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v4/middleware"
+	echo5 "github.com/labstack/echo/v5"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/echo5lock"
+	"github.com/latchkit/latchkit/echolock"
+	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/httplock"
+)
+
+func post(handler http.Handler, target, body string) *httptest.ResponseRecorder {
+	w := httptest.NewRecorder()
+	handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, target, strings.NewReader(body)))
+	return w
+}
+
+// echo's Timeout returns while the lock is still at work, and echo gives the context to another user.
+func TestEchoTimeout_RecycledContextIsNotTouched(t *testing.T) {
+	for _, stage := range []string{"waiting", "running", "running under two locks"} {
+		t.Run(stage, func(t *testing.T) {
+			reached, resume, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
+			pause := func() {
+				close(reached)
+				<-resume
+			}
+
+			locks := locktest.New(t)
+			locker := echolock.WithLocker(core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
+				if stage == "waiting" {
+					pause()
+				}
+				return locks.Acquire(ctx, key, opts...)
+			}))
+			success := echolock.WithSuccess(func(echo.Context, error) bool {
+				t.Error("WithSuccess got a recycled context")
+				return true
+			})
+
+			locked := echolock.By(echolock.Query("order"), locker, success)(func(echo.Context) error { pause(); return nil })
+			if stage == "running under two locks" {
+				locked = echolock.By(echolock.Query("key"), locker, echolock.WithReplay(time.Hour))(locked)
+			}
+			//nolint:staticcheck // services still use it
+			handler := middleware.TimeoutWithConfig(middleware.TimeoutConfig{Timeout: longTimeout})(func(c echo.Context) error {
+				defer close(finished)
+				_ = locked(c)
+				return nil
+			})
+
+			// Timeout gives up in the same way when its time is over and when the client leaves.
+			ctx, giveUp := context.WithCancel(t.Context())
+			go func() {
+				<-reached
+				giveUp()
+			}()
+			e := echo.New()
+			e.POST("/pay", handler)
+			c := e.NewContext(httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay?order=1&key=1", nil), httptest.NewRecorder())
+			c.SetPath("/pay")
+			if err := handler(c); err != nil {
+				t.Fatal(err)
+			}
+
+			// Timeout itself resets the writer after a disconnect, so only the request is compared.
+			other, w := httptest.NewRequest(http.MethodPost, "/pay?order=2", nil), httptest.NewRecorder()
+			c.Reset(other, w)
+			close(resume)
+			await(t, finished, "the lock")
+			if c.Request() != other || c.Response().Committed || len(w.Header()) > 0 {
+				t.Errorf("the other user has the request %v, and the response %d %v", c.Request().URL, w.Code, w.Header())
+			}
+		})
+	}
+}
+
+// Some timeout middlewares for gin also return while the handlers are still running.
+func TestGin_RecycledContextIsNotTouched(t *testing.T) {
+	ctx, end := context.WithCancel(t.Context())
+	defer end()
+	other := httptest.NewRequest(http.MethodPost, "/pay/2", nil)
+
+	engine := gin.New()
+	engine.POST("/pay/:order", func(c *gin.Context) {
+		c.Next()
+		if c.Request != other {
+			t.Errorf("the other user has the request %v", c.Request.URL)
+		}
+	}, ginlock.ByParam("order", ginlock.WithLocker(locktest.New(t))), func(c *gin.Context) {
+		end()
+		c.Request = other // as the engine does when it reuses the context
+	})
+	engine.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay/1", nil))
+}
+
+// Around the whole of echo, a TimeoutHandler leaves the context with its request.
+func TestEchoInsideTimeoutHandler_WithSuccessStillApplies(t *testing.T) {
+	ctx, giveUp := context.WithCancel(t.Context())
+	defer giveUp()
+	finished := make(chan struct{})
+
+	e := echo.New()
+	e.POST("/pay/:key", func(c echo.Context) error {
+		giveUp()
+		return c.String(http.StatusPaymentRequired, "declined")
+	}, echolock.By(echolock.Param("key"), echolock.WithLocker(locktest.New(t)), echolock.WithReplay(time.Hour),
+		echolock.WithSuccess(func(echo.Context, error) bool { return true })))
+	http.TimeoutHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		defer close(finished)
+		e.ServeHTTP(w, r)
+	}), longTimeout, "").ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay/1", nil))
+	await(t, finished, "the handler")
+
+	if w := post(e, "/pay/1", ""); w.Header().Get("Idempotency-Replayed") != "true" || w.Body.String() != "declined" {
+		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+	}
+}
+
+// Without the body, two different payments would have the same fingerprint.
+func TestGin_BodyConsumedByOuterMiddleware(t *testing.T) {
+	engine := gin.New()
+	engine.Use(func(c *gin.Context) { _, _ = io.ReadAll(c.Request.Body) })
+	engine.POST("/pay/:key", ginlock.By(ginlock.Param("key"), ginlock.WithLocker(locktest.New(t)), ginlock.WithReplay(time.Hour)),
+		func(c *gin.Context) { c.String(http.StatusCreated, "paid") })
+
+	for _, body := range []string{`{"amount":5}`, `{"amount":5000}`} {
+		if w := post(engine, "/pay/1", body); w.Code != http.StatusInternalServerError {
+			t.Errorf("%s: %d %s, want 500", body, w.Code, w.Body)
+		}
+	}
+}
+
+func TestEcho5_ProblemDetailsHandlerKeepsOurTypes(t *testing.T) {
+	for want, held := range map[string]*core.NotAcquiredError{
+		httplock.TypeBusy:      {},
+		httplock.TypeCompleted: {Completed: true, RetryAfter: time.Second},
+	} {
+		e := echo5.New()
+		e.HTTPErrorHandler = echo5.ProblemDetailsHTTPErrorHandler(true)
+		locker := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, held })
+		e.POST("/pay/:order", func(*echo5.Context) error { return nil }, echo5lock.ByParam("order", echo5lock.WithLocker(locker)))
+
+		w := post(e, "/pay/1", "")
+		var got echo5.ProblemError
+		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil {
+			t.Fatal(err)
+		}
+		if w.Code != http.StatusConflict || got.Type != want || got.Detail == "" || w.Header().Get("Retry-After") != "1" {
+			t.Errorf("%d %v %s, want %s", w.Code, w.Header(), w.Body, want)
+		}
+	}
+}
+
+// The changelog gives this recipe to services that use 303 for failures too.
+func TestWithSuccess_RestoresThe2xxRule(t *testing.T) {
+	runs := 0
+	handler := httplock.By(httplock.Query("key"), httplock.WithLocker(locktest.New(t)), httplock.WithCooldown(time.Hour),
+		httplock.WithSuccess(func(_ *http.Request, status int) bool { return status/100 == 2 }),
+	)(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		runs++
+		http.Redirect(w, r, "/form?error=1", http.StatusSeeOther)
+	}))
+
+	post(handler, "/form?key=1", "")
+	if w := post(handler, "/form?key=1", ""); w.Code != http.StatusSeeOther || runs != 2 {
+		t.Errorf("%d after %d runs", w.Code, runs)
+	}
+}
