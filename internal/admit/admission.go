@@ -29,9 +29,10 @@ type Admission struct {
 	leases      [2]*core.Lease     // for the two keys of Guard.keys; nil where no lock was needed
 	cancel      context.CancelFunc // ends a detached context; nil if ctx is not detached
 
-	rejected atomic.Bool // see MarkRejected
-	outcome  Outcome
-	response []byte // not nil exactly if outcome is Success
+	rejected    atomic.Bool // see MarkRejected
+	isAbandoned bool
+	outcome     Outcome
+	response    []byte // not nil exactly if outcome is Success
 }
 
 // admissionContext is context.WithValue without the allocation.
@@ -153,23 +154,9 @@ func hasOpenBreaker(locker core.Locker) bool {
 	return ok && slices.ContainsFunc(l.Breakers(), func(b core.Breaker) bool { return b.State != "closed" })
 }
 
-// Lost returns the rejection for a handler that returned err because a lease ended.
-//
-// Deprecated: use Conclude.
-func (a *Admission) Lost(err error) *Rejection {
-	if err = Loss(a.ctx, err); err == nil {
-		return nil
-	}
-	return a.guard.finish(a.outer, &Rejection{Reason: LeaseLost, Err: err})
-}
-
-// Leave is Conclude and Release in one.
-//
-// Deprecated: use those.
-func (a *Admission) Leave(success bool, response []byte) {
-	a.Conclude(Report{Reply: OKReply, Accepted: success, Encode: func() []byte { return response }})
-	a.Release()
-}
+// Abandon makes Release keep the keys for the rest of their TTL. It is for a handler that is still
+// running although it can no longer be waited for. Its outcome is unknown, so none is recorded.
+func (a *Admission) Abandon() { a.isAbandoned = true }
 
 // Release ends the admission. After a success the first key is kept, for the cooldown or for replay.
 // All other keys are freed.
@@ -177,6 +164,11 @@ func (a *Admission) Leave(success bool, response []byte) {
 // It works after the client has left. It returns no error, because the handler has run and its
 // response stands whatever happens to the keys.
 func (a *Admission) Release() {
+	if a.isAbandoned {
+		a.isAbandoned = false
+		a.releaseAfterTTL()
+		return
+	}
 	if a.cancel != nil {
 		defer a.cancel()
 	}
@@ -191,6 +183,18 @@ func (a *Admission) Release() {
 	default:
 		a.store(a.response)
 	}
+}
+
+// releaseAfterTTL calls Release when the leases would expire without renewal, or as soon as one of
+// them is lost or closed.
+func (a *Admission) releaseAfterTTL() {
+	timer := time.AfterFunc(max(a.leases[0].Remaining(), a.leases[1].Remaining()), a.Release)
+
+	context.AfterFunc(a.ctx, func() {
+		if isLoss(context.Cause(a.ctx)) && timer.Stop() {
+			a.Release()
+		}
+	})
 }
 
 // store releases the leases and stores response, but waits no longer than storeTimeout. Its

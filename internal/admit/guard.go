@@ -24,6 +24,8 @@ type Guard struct {
 	Cooldown time.Duration
 	// Replay is how long a successful response is stored for retries. 0 disables it.
 	Replay time.Duration
+	// SubmissionKeep makes admissions submissions without Replay, as for streams; see SubmissionOf.
+	SubmissionKeep time.Duration
 	// Detached lets the handler continue after its client has left.
 	Detached bool
 	// RetryAfter is the delay advised when the key is busy or the backend unavailable. 0 means 1s.

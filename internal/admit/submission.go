@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -26,8 +27,8 @@ type Submission struct {
 // or the zero Submission if there is none.
 func SubmissionOf(ctx context.Context) Submission {
 	for a := admissionOf(ctx); a != nil; a = admissionOf(a.outer) {
-		if a.guard.Replay > 0 {
-			return Submission{Key: a.key, Fingerprint: a.fingerprint, Keep: a.guard.Replay}
+		if keep := cmp.Or(a.guard.Replay, a.guard.SubmissionKeep); keep > 0 {
+			return Submission{Key: a.key, Fingerprint: a.fingerprint, Keep: keep}
 		}
 	}
 	return Submission{}

@@ -13,6 +13,10 @@ const defaultMaxReplay = 64 << 10
 // errPanicked stands for the error of a handler that did not return.
 var errPanicked = errors.New("latchkit: the handler panicked")
 
+// ErrStillRunning is what [Exchange.Run] returns if an inner timeout middleware has returned without
+// waiting for the handler. The keys are then kept for the rest of their TTL.
+var ErrStillRunning = errors.New("latchkit: the handler is still running")
+
 // Settings are what the options of every HTTP adapter set.
 type Settings struct {
 	admit.Guard
@@ -104,6 +108,10 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 
 	err = x.Run()
 	returned = true
+	if errors.Is(err, ErrStillRunning) {
+		admission.Abandon()
+		return nil
+	}
 	return conclude(admission, rec, x, err)
 }
 
