@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
@@ -155,4 +157,76 @@ func TestNoOutage_OneSentinelHangs(t *testing.T) {
 		o.ReadTimeout, o.DialTimeout, o.MaxRetries, o.ConnMaxIdleTime = 200*time.Millisecond, 500*time.Millisecond, -1, -1
 	})
 	wantBusy(t, engine(t, fallback.Wrap(core.Redis(rdb))), "k")
+}
+
+func TestNoOutage_WrongConfiguration(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	noScripts := redistest.Start(t, redistest.WithArgs("--rename-command", "EVAL", "", "--rename-command", "EVALSHA", ""))
+	sentinel := redistest.StartSentinel(t, 0, 1).Sentinels()[0]
+
+	for name, c := range map[string]struct {
+		client *redis.Client
+		cause  string
+	}{
+		"DB out of range":      {server.NewClient(func(o *redis.Options) { o.DB = 99 }), "DB index"},
+		"EVAL renamed":         {noScripts.Client(), "eval"},
+		"a sentinel's address": {sentinel.Client(), "unknown command"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locks := engine(t, fallback.Wrap(core.Redis(c.client), openAtOnce))
+			lease, err := locks.Acquire(t.Context(), "k", core.WithShared())
+			if err == nil || !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(c.cause)) {
+				t.Errorf("degraded %v, error %v; want an error with %q", lease.Degraded(), err, c.cause)
+			}
+			release(t, lease)
+		})
+	}
+}
+
+var openAtOnce = fallback.WithBreaker(gobreaker.Settings{ReadyToTrip: func(gobreaker.Counts) bool { return true }})
+
+// The service's own blocking commands occupy every connection of the pool.
+func TestNoOutage_PoolExhausted(t *testing.T) {
+	t.Parallel()
+	servers := redistest.StartN(t, 4)
+	for name, c := range map[string]struct {
+		servers []*redistest.Server
+		backend func([]redis.UniversalClient) core.Backend
+	}{
+		"Redis":   {servers[:1], func(clients []redis.UniversalClient) core.Backend { return core.Redis(clients[0]) }},
+		"RedLock": {servers[1:], func(clients []redis.UniversalClient) core.Backend { return core.RedLock(clients) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var ours, theirs []redis.UniversalClient
+			for _, s := range c.servers {
+				ours = append(ours, s.NewClient(func(o *redis.Options) { o.PoolSize = 1 }))
+				theirs = append(theirs, s.Client())
+			}
+			defer release(t, acquire(t, engine(t, c.backend(theirs)), "k", core.WithWait(10*time.Second)))
+			locks := engine(t, fallback.Wrap(c.backend(ours), openAtOnce))
+
+			var blocking sync.WaitGroup
+			defer blocking.Wait()
+			for _, rdb := range ours {
+				blocking.Go(func() { rdb.BLPop(t.Context(), 4*time.Second, "empty") })
+			}
+
+			failures := 0
+			for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+				lease, err := locks.Acquire(t.Context(), "k")
+				if err == nil {
+					release(t, lease)
+					t.Fatalf("a second holder; breakers %v", locks.Breakers())
+				}
+				if errors.Is(err, core.ErrUnavailable) {
+					failures++
+				}
+			}
+			if failures == 0 {
+				t.Error("the pool was never exhausted")
+			}
+		})
+	}
 }

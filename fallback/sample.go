@@ -2,7 +2,6 @@ package fallback
 
 import (
 	"errors"
-	"strings"
 	"time"
 
 	"github.com/sony/gobreaker/v2"
@@ -32,7 +31,7 @@ func (b *Backend) classify(h driver.Hold, err error) evidence {
 	var quarantine *driver.QuarantineError
 
 	switch {
-	case !driver.IsOutage(err), mayLackReplicas, errors.As(err, &quarantine), strings.Contains(err.Error(), "TRYAGAIN"):
+	case !driver.IsOutage(err), mayLackReplicas, errors.As(err, &quarantine):
 		return inconclusive
 	case b.matches("IsExcluded", b.settings.breaker.IsExcluded, err):
 		return excludedByUser

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,6 +44,11 @@ func TestRedis_SlowConnectionSetup(t *testing.T) {
 			proxy := s.Proxy(t)
 			proxy.Latency(100 * time.Millisecond)
 			return proxy.NewClient(func(o *redis.Options) { o.DB = 1 })
+		},
+		"credentials take 1 s": func(_ *testing.T, s *redistest.Server) *redis.Client {
+			return s.NewClient(func(o *redis.Options) {
+				o.CredentialsProvider = func() (string, string) { time.Sleep(time.Second); return "", "" }
+			})
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -157,5 +165,149 @@ func TestRedis_BackupAfterDataLoss(t *testing.T) {
 				t.Errorf("got %v", err)
 			}
 		})
+	}
+}
+
+// commandHook calls a function with each command before it is sent.
+type commandHook func(ctx context.Context, cmd redis.Cmder)
+
+func (h commandHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (h commandHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		h(ctx, cmd)
+		return next(ctx, cmd)
+	}
+}
+
+func (h commandHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		for _, cmd := range cmds {
+			h(ctx, cmd)
+		}
+		return next(ctx, cmds)
+	}
+}
+
+// prefixKeys returns a hook that puts prefix(ctx) before the keys of the commands that locks use.
+func prefixKeys(prefix func(ctx context.Context) string) commandHook {
+	return func(ctx context.Context, cmd redis.Cmder) {
+		var keys []any
+		switch args := cmd.Args(); cmd.Name() {
+		case "get", "set", "pttl", "exists", "type":
+			keys = args[1:2]
+		case "mget", "del":
+			keys = args[1:]
+		case "eval", "evalsha":
+			n, _ := strconv.Atoi(fmt.Sprint(args[2]))
+			keys = args[3 : 3+n]
+		}
+		for i, key := range keys {
+			keys[i] = prefix(ctx) + fmt.Sprint(key)
+		}
+	}
+}
+
+type tenantKey struct{}
+
+func TestRedis_HookPrefixesKeys(t *testing.T) {
+	t.Parallel()
+	for name, prefix := range map[string]func(context.Context) string{
+		"fixed": func(context.Context) string { return "a:" },
+		"from the context": func(ctx context.Context) string {
+			tenant, _ := ctx.Value(tenantKey{}).(string)
+			return tenant
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			servers := redistest.StartN(t, 3)
+			all := clients(servers)
+			for _, rdb := range all {
+				rdb.AddHook(prefixKeys(prefix))
+			}
+			r := enrolled(t, Redis(all), WithNodeTimeout(time.Second))
+			ctx := context.WithValue(t.Context(), tenantKey{}, "a:")
+
+			if err := lockOnce(ctx, r, "k", driver.Shared); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := r.Acquire(ctx, hold("held")); err != nil {
+				t.Fatal(err)
+			}
+			for _, s := range servers {
+				rdb := s.Client()
+				eventually(t, func() error { return rdb.Get(t.Context(), "a:held").Err() })
+				if rdb.Exists(t.Context(), "held").Val() != 0 {
+					t.Error("the lock is also stored without the prefix")
+				}
+			}
+
+			// Data loss is still detected.
+			for _, s := range servers[:2] {
+				s.Client().FlushAll(t.Context())
+			}
+			if _, err := r.Acquire(ctx, hold("other")); !errors.Is(err, driver.ErrUnavailable) {
+				t.Errorf("after two nodes were flushed: %v", err)
+			}
+		})
+	}
+}
+
+func TestRedis_HookSeesNoSecrets(t *testing.T) {
+	t.Parallel()
+	h := hold("k")
+	const result = "card 4242"
+
+	var commands atomic.Int64
+	var all []redis.UniversalClient
+	for _, s := range redistest.StartN(t, 3) {
+		rdb := s.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
+		rdb.AddHook(commandHook(func(_ context.Context, cmd redis.Cmder) {
+			commands.Add(1)
+			if text := cmd.String(); strings.Contains(text, h.Owner[:signatureDigits]) || strings.Contains(text, result) {
+				t.Errorf("the hook sees %s", text)
+			}
+		}))
+		all = append(all, rdb)
+	}
+	r := enrolled(t, Redis(all), WithNodeTimeout(time.Second))
+	commands.Store(0)
+
+	mustAcquire(t, r, &h)
+	if _, err := r.Extend(t.Context(), h); err != nil {
+		t.Error(err)
+	}
+	if _, err := r.Release(t.Context(), h, driver.After{Keep: time.Minute, Result: []byte(result)}); err != nil {
+		t.Error(err)
+	}
+	if commands.Load() == 0 {
+		t.Error("the hook saw no command")
+	}
+}
+
+func TestRedis_WrappedClients(t *testing.T) {
+	t.Parallel()
+	servers := redistest.StartN(t, 3)
+	var wrapped []redis.UniversalClient
+	for _, rdb := range clients(servers) {
+		wrapped = append(wrapped, struct{ redis.UniversalClient }{rdb})
+	}
+	r := enrolled(t, Redis(wrapped), WithNodeTimeout(time.Second))
+
+	h := hold("k")
+	mustAcquire(t, r, &h)
+	mustRefuse(t, patient(t, servers))
+	if _, err := r.Release(t.Context(), h, driver.After{}); err != nil {
+		t.Error(err)
+	}
+
+	if err := New(Redis(append(wrapped[:2:2], servers[0].Client()))).Check(); !errors.Is(err, driver.ErrInvalidOption) {
+		t.Errorf("one server twice: %v", err)
+	}
+	for _, s := range servers[:2] {
+		s.Client().FlushAll(t.Context())
+	}
+	if err := attempt(r); !errors.Is(err, driver.ErrUnavailable) {
+		t.Errorf("after two nodes were flushed: %v", err)
 	}
 }

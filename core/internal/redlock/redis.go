@@ -33,7 +33,11 @@ func Redis(clients []redis.UniversalClient) (nodes []Node) {
 	for i, name := range names {
 		rank := slices.Index(ranked, name)
 		ranked[rank] = "" // clients with their own Dialer may share a name
-		nodes = append(nodes, &redisNode{Store: redisstore.NewNode(clients[i], rank, len(names)), name: name})
+		nodes = append(nodes, &redisNode{
+			Store:   redisstore.NewNode(clients[i], rank, len(names)),
+			markers: redisstore.NewNode(clients[i], rank, len(names)),
+			name:    name,
+		})
 	}
 	return nodes
 }
@@ -45,6 +49,11 @@ func Redis(clients []redis.UniversalClient) (nodes []Node) {
 // both are unchanged.
 type redisNode struct {
 	*redisstore.Store
+
+	// markers runs the marker script. A Store learns from its first request whether the client's
+	// hooks rewrite keys, so for locks that must be a caller's request and not a probe.
+	markers *redisstore.Store
+
 	name    string
 	healthy atomic.Pointer[marker] // the last one that was enrolled and out of quarantine
 }
@@ -115,7 +124,7 @@ func (n *redisNode) runMarkerScript(epoch string, quarantine time.Duration) (m M
 	// give each tenant its own, which no probe would enrol.
 	ctx := context.Background()
 	eval := redis.NewStringCmd(ctx, "EVAL", markerScript, 2, markerKey, quarantineKey, rand.Text(), epoch, quarantine.Milliseconds())
-	if err = n.Do(ctx, eval); err != nil {
+	if err = n.markers.Do(ctx, eval); err != nil {
 		return m, err
 	}
 
