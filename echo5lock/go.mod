@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.0.0-20261225201150-48eb7b77786d
+	github.com/latchkit/latchkit v0.0.0-20261225230811-ee082a8617f6
 )
 
 require (
