@@ -1,8 +1,8 @@
-// Grpcchain shows a service that holds order 42 and calls another one that locks order 42 too: first as two strangers,
-// which get in each other's way, and then with the owner travelling along with the call.
+// Grpcchain shows a service that holds order 42 and calls another that locks order 42 too. Without
+// owner tokens the call is rejected. With them it shares the caller's lock.
 //
-//	go run ./examples/grpcchain                        on a Redis inside the program
-//	go run ./examples/grpcchain -redis localhost:6379  on a real one
+//	go run ./examples/grpcchain                        with an embedded Redis
+//	go run ./examples/grpcchain -redis localhost:6379  with a real one
 package main
 
 import (
@@ -20,16 +20,16 @@ import (
 func main() { demo.Main(run) }
 
 func run(ctx context.Context, out io.Writer, redisAddr string) error {
-	secret := grpclock.WithOwnerSecret([]byte("from the settings of both services"))
+	secret := grpclock.WithOwnerSecret([]byte("from the configuration of both services"))
 	for _, round := range []struct {
-		title  string
-		owners []grpclock.Option
+		title    string
+		lockOpts []grpclock.Option
 	}{
-		{"Two services that know nothing of each other", nil},
-		{"The owner travels with the call", []grpclock.Option{secret}},
+		{"Without owner tokens", nil},
+		{"With owner tokens", []grpclock.Option{secret}},
 	} {
 		fmt.Fprintln(out, round.title)
-		if err := pay(ctx, out, redisAddr, round.owners); err != nil {
+		if err := pay(ctx, out, redisAddr, round.lockOpts); err != nil {
 			return err
 		}
 	}
@@ -37,17 +37,19 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 }
 
 // pay starts both services and pays order 42.
-func pay(ctx context.Context, out io.Writer, redisAddr string, owners []grpclock.Option) error {
-	billing, err := startBilling(out, redisAddr, owners)
+func pay(ctx context.Context, out io.Writer, redisAddr string, lockOpts []grpclock.Option) error {
+	billing, err := startBilling(out, redisAddr, lockOpts)
 	if err != nil {
 		return err
 	}
 	defer billing.stop()
-	orders, err := startOrders(out, redisAddr, billing.addr, owners)
+
+	orders, err := startOrders(out, redisAddr, billing.addr, lockOpts)
 	if err != nil {
 		return err
 	}
 	defer orders.stop()
+
 	client, err := dial(orders.addr)
 	if err != nil {
 		return err
@@ -55,11 +57,11 @@ func pay(ctx context.Context, out io.Writer, redisAddr string, owners []grpclock
 	defer client.Close()
 
 	reply, err := rpc.Call(ctx, client, methodPay, "42")
-	fmt.Fprintf(out, "  the payment: %s\n\n", outcome(reply, err))
+	fmt.Fprintf(out, "  payment: %s\n\n", describe(reply, err))
 	return nil
 }
 
-func outcome(reply string, err error) string {
+func describe(reply string, err error) string {
 	if err != nil {
 		return status.Code(err).String()
 	}

@@ -13,30 +13,32 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-func TestOnEmbeddedRedis(t *testing.T) { expect(t, "") }
+func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
 
-func TestOnRealRedis(t *testing.T) { expect(t, redistest.Start(t).Addr()) }
+func TestRun_RealRedis(t *testing.T) { checkOutput(t, redistest.Start(t).Addr()) }
 
 var (
-	holds   = regexp.MustCompile(`Orders holds order 42 under fence (\d+)`)
-	charges = regexp.MustCompile(`Billing charges order 42 under fence (\d+)`)
+	holds   = regexp.MustCompile(`Orders holds order 42 with fencing token (\d+)`)
+	charges = regexp.MustCompile(`Billing charges order 42 with fencing token (\d+)`)
 )
 
-func expect(t *testing.T, addr string) {
+func checkOutput(t *testing.T, addr string) {
 	var out bytes.Buffer
 	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
 		t.Fatal(err)
 	}
 	t.Log("\n" + out.String())
-	strangers, known, _ := strings.Cut(out.String(), "The owner travels")
-	if charges.MatchString(strangers) || !strings.Contains(strangers, "the payment: Aborted") {
-		t.Error("two strangers held the order at once")
+
+	without, with, _ := strings.Cut(out.String(), "With owner tokens")
+	if charges.MatchString(without) || !strings.Contains(without, "payment: Aborted") {
+		t.Error("Billing ran without an owner token")
 	}
-	held, charged := holds.FindStringSubmatch(known), charges.FindAllStringSubmatch(known, -1)
-	if held == nil || len(charged) != 1 || charged[0][1] != held[1] || !strings.Contains(known, "the payment: order 42 is paid") {
-		t.Error("Billing did not take part in the lock of Orders")
+
+	held, charged := holds.FindStringSubmatch(with), charges.FindAllStringSubmatch(with, -1)
+	if held == nil || len(charged) != 1 || charged[0][1] != held[1] || !strings.Contains(with, "payment: order 42 is paid") {
+		t.Error("Billing did not share the lock of Orders")
 	}
-	if n := strings.Count(out.String(), "somebody else calls Billing meanwhile: Aborted"); n != 2 {
-		t.Errorf("somebody else was kept out %d times", n)
+	if n := strings.Count(out.String(), "another client calls Billing: Aborted"); n != 2 {
+		t.Errorf("the other client was rejected %d times, want 2", n)
 	}
 }

@@ -21,31 +21,32 @@ const (
 	methodCharge = "/shop.Billing/Charge"
 )
 
-// startBilling starts the service that is called. It locks the order, for others call it too.
-func startBilling(out io.Writer, redisAddr string, owners []grpclock.Option) (*service, error) {
-	return start(redisAddr, owners, func(server *grpc.Server) {
+// startBilling starts the callee. It locks the order itself, because it has other clients too.
+func startBilling(out io.Writer, redisAddr string, lockOpts []grpclock.Option) (*service, error) {
+	return start(redisAddr, lockOpts, func(server *grpc.Server) {
 		rpc.Register(server, methodCharge, func(ctx context.Context, order string) (string, error) {
 			lease, _ := core.FromContext(ctx)
-			fmt.Fprintf(out, "  Billing charges order %s under fence %d\n", order, lease.Fence())
+			fmt.Fprintf(out, "  Billing charges order %s with fencing token %d\n", order, lease.Fence())
 			return "order " + order + " is paid", nil
 		})
 	})
 }
 
 // startOrders starts the service that locks the order and calls Billing under the lock.
-func startOrders(out io.Writer, redisAddr, billingAddr string, owners []grpclock.Option) (*service, error) {
-	billing, err := dial(billingAddr, grpc.WithUnaryInterceptor(grpclock.UnaryClientInterceptor(owners...)))
+func startOrders(out io.Writer, redisAddr, billingAddr string, lockOpts []grpclock.Option) (*service, error) {
+	billing, err := dial(billingAddr, grpc.WithUnaryInterceptor(grpclock.UnaryClientInterceptor(lockOpts...)))
 	if err != nil {
 		return nil, err
 	}
-	orders, err := start(redisAddr, owners, func(server *grpc.Server) {
+
+	orders, err := start(redisAddr, lockOpts, func(server *grpc.Server) {
 		rpc.Register(server, methodPay, func(ctx context.Context, order string) (string, error) {
 			lease, _ := core.FromContext(ctx)
-			fmt.Fprintf(out, "  Orders holds order %s under fence %d, and calls Billing\n", order, lease.Fence())
+			fmt.Fprintf(out, "  Orders holds order %s with fencing token %d and calls Billing\n", order, lease.Fence())
 
-			stranger := context.Background() // a call that is not made under the lock
-			reply, err := rpc.Call(stranger, billing, methodCharge, order)
-			fmt.Fprintf(out, "  somebody else calls Billing meanwhile: %s\n", outcome(reply, err))
+			// Without the handler's context, a call carries no owner token.
+			reply, err := rpc.Call(context.Background(), billing, methodCharge, order)
+			fmt.Fprintf(out, "  another client calls Billing: %s\n", describe(reply, err))
 
 			return rpc.Call(ctx, billing, methodCharge, order)
 		})
@@ -62,23 +63,26 @@ type service struct {
 	stop func()
 }
 
-// start serves, each call under the lock of the order that it names. Every service has its own engine, as if it were on
-// a machine of its own.
-func start(redisAddr string, owners []grpclock.Option, register func(*grpc.Server)) (*service, error) {
+// start starts a service that locks the order of each call. Each service has its own engine, as it
+// would in its own process.
+func start(redisAddr string, lockOpts []grpclock.Option, register func(*grpc.Server)) (*service, error) {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
 	locks, err := core.New(core.Redis(rdb), core.WithPrefix("grpcchain:"))
 	if err != nil {
 		rdb.Close()
 		return nil, err
 	}
+
 	server := grpc.NewServer(grpc.UnaryInterceptor(grpclock.UnaryServerInterceptor(
-		grpclock.Named("order", grpclock.Field("value")), append(slices.Clip(owners), grpclock.WithLocker(locks))...)))
+		grpclock.Named("order", grpclock.Field("value")), append(slices.Clip(lockOpts), grpclock.WithLocker(locks))...)))
 	register(server)
+
 	s := &service{stop: func() {
 		server.GracefulStop()
 		_ = locks.Close(context.Background())
 		rdb.Close()
 	}}
+
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		s.stop()

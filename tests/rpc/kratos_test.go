@@ -1,0 +1,141 @@
+package rpc
+
+import (
+	"context"
+	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/go-kratos/kratos/v2/middleware"
+	"github.com/go-kratos/kratos/v2/transport"
+	kgrpc "github.com/go-kratos/kratos/v2/transport/grpc"
+	khttp "github.com/go-kratos/kratos/v2/transport/http"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	pb "google.golang.org/grpc/interop/grpc_testing"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/grpclock"
+)
+
+// Lock turns a unary interceptor of grpclock into kratos middleware, for gRPC and HTTP.
+func Lock(intercept grpc.UnaryServerInterceptor) middleware.Middleware {
+	return func(next middleware.Handler) middleware.Handler {
+		return func(ctx context.Context, req any) (any, error) {
+			tr, _ := transport.FromServerContext(ctx)
+			if tr.Kind() == transport.KindHTTP {
+				// Let grpclock.Metadata read the HTTP headers.
+				md := metadata.MD{}
+				for _, name := range tr.RequestHeader().Keys() {
+					md.Set(name, tr.RequestHeader().Values(name)...)
+				}
+				ctx = metadata.NewIncomingContext(ctx, md)
+			}
+			return intercept(ctx, req, &grpc.UnaryServerInfo{FullMethod: tr.Operation()}, grpc.UnaryHandler(next))
+		}
+	}
+}
+
+func TestKratos_RecipeIsDocumented(t *testing.T) {
+	source, sourceErr := os.ReadFile("kratos_test.go")
+	page, pageErr := os.ReadFile("../../docs/rpc.md")
+	if sourceErr != nil || pageErr != nil {
+		t.Fatal(sourceErr, pageErr)
+	}
+
+	_, recipe, _ := strings.Cut(string(source), "\nfunc Lock(")
+	recipe, _, _ = strings.Cut(recipe, "\n}\n")
+	if recipe == "" || !strings.Contains(string(page), recipe) {
+		t.Error("docs/rpc.md does not show the function Lock of this file")
+	}
+}
+
+// startKratos serves the service over gRPC and over HTTP. It returns a gRPC client, and a function that
+// pays over HTTP.
+func startKratos(t *testing.T, lock middleware.Middleware, h handler) (client, func(order string) (int, string)) {
+	service := grpcService{handle: h}
+	grpcServer := kgrpc.NewServer(kgrpc.Middleware(lock), kgrpc.Timeout(waitTimeout))
+	pb.RegisterTestServiceServer(grpcServer, service)
+
+	// This is what protoc-gen-go-http generates.
+	httpServer := khttp.NewServer(khttp.Middleware(lock), khttp.Timeout(waitTimeout))
+	httpServer.Route("/").POST("/orders/{order}/pay", func(ctx khttp.Context) error {
+		khttp.SetOperation(ctx, unaryMethod)
+		out, err := ctx.Middleware(func(ctx context.Context, req any) (any, error) {
+			return service.UnaryCall(ctx, req.(*pb.SimpleRequest))
+		})(ctx, &pb.SimpleRequest{Payload: payload(ctx.Vars().Get("order"))})
+		if err != nil {
+			return err
+		}
+		return ctx.Result(http.StatusOK, out.(*pb.SimpleResponse))
+	})
+
+	httpAddr, httpClient := serveHTTP(t, httpServer), newHTTPClient(t, false)
+	return grpcClient(t, serveGRPC(t, grpcServer.Server)), func(order string) (int, string) {
+		resp, body, err := post(t.Context(), httpClient, "http://"+httpAddr+"/orders/"+order+"/pay")
+		if err != nil {
+			return 0, err.Error()
+		}
+		return resp.StatusCode, string(body)
+	}
+}
+
+func TestKratos_Exclusion(t *testing.T) {
+	t.Parallel()
+	locks := locktest.New(t)
+	c, payOverHTTP := startKratos(t, Lock(grpclock.UnaryServerInterceptor(grpcKey, grpclock.WithLocker(locks))), styles["message"].respond)
+	lease, err := locks.Acquire(t.Context(), "order:42")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lease.Release(t.Context())
+
+	if got := c.unary(t.Context(), "42"); got.code != codes.Aborted || got.reason != grpclock.ReasonBusy {
+		t.Errorf("gRPC: %+v", got)
+	}
+	if code, body := payOverHTTP("42"); code != http.StatusConflict || !strings.Contains(body, grpclock.ReasonBusy) {
+		t.Errorf("HTTP: %d %s", code, body)
+	}
+	if code, body := payOverHTTP("43"); code != http.StatusOK {
+		t.Errorf("HTTP, another order: %d %s", code, body)
+	}
+}
+
+// A call whose gRPC client timed out is replayed over gRPC and over HTTP.
+func TestKratos_Replay(t *testing.T) {
+	t.Parallel()
+	var runs atomic.Int32
+	finish := make(chan struct{})
+	config := lockConfig{locker: locktest.New(t), replay: time.Hour, wait: waitTimeout}
+	lock := Lock(grpclock.UnaryServerInterceptor(grpclock.Metadata("idempotency-key"), config.grpcOptions()...))
+	c, payOverHTTP := startKratos(t, lock, func(c call) (string, error) {
+		runs.Add(1)
+		<-finish
+		if _, hasDeadline := c.ctx.Deadline(); hasDeadline {
+			return "", context.DeadlineExceeded
+		}
+		return "paid", c.ctx.Err()
+	})
+
+	withKey := metadata.AppendToOutgoingContext(t.Context(), "idempotency-key", "8e03")
+	for timeout := 200 * time.Millisecond; runs.Load() == 0 && timeout < waitTimeout; timeout *= 2 {
+		ctx, cancel := context.WithTimeout(withKey, timeout)
+		c.unary(ctx, "42")
+		cancel()
+	}
+	close(finish)
+
+	if got := c.unary(withKey, "42"); got != (result{text: "paid", replayed: true}) {
+		t.Errorf("gRPC: %+v", got)
+	}
+	if code, body := payOverHTTP("42"); code != http.StatusOK || !strings.Contains(body, "cGFpZA==") || runs.Load() != 1 {
+		t.Errorf("HTTP: %d %s after %d runs", code, body, runs.Load())
+	}
+	if code, body := payOverHTTP("43"); code != http.StatusBadRequest || !strings.Contains(body, grpclock.ReasonMismatch) {
+		t.Errorf("HTTP, another request: %d %s", code, body)
+	}
+}
