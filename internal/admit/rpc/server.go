@@ -28,7 +28,8 @@ type Server struct {
 func (f *Framework) NewServer(function string, key KeyFunc, settings Settings) *Server {
 	s := &Server{Settings: settings, framework: f, key: f.sourceOf(function, key), streamGuard: settings.guard}
 	if s.Replays() {
-		s.streamGuard.Cooldown, s.streamGuard.Replay, s.streamGuard.Detached = s.guard.Replay, 0, true
+		g, keep := &s.streamGuard, s.guard.Replay
+		g.Replay, g.Cooldown, g.SubmissionKeep, g.Detached = 0, keep, keep, true
 	}
 	return s
 }
