@@ -75,10 +75,7 @@ func runAndStore[T any](ctx context.Context, r record, fn func() (T, error)) (T,
 		return zero, err
 	}
 
-	result, decoded, err := jsonvalue.Encode(value)
-	if err == nil && len(result) > core.MaxResult {
-		err = fmt.Errorf("the value has %d bytes as JSON: must be 16 MiB or less", len(result))
-	}
+	result, decoded, err := encode(value, core.MaxResult)
 	if err != nil {
 		return zero, fmt.Errorf("%w: once %s: %w", core.ErrInvalidOption, driver.Quote(r.Key), err)
 	}
@@ -92,6 +89,15 @@ func runAndStore[T any](ctx context.Context, r record, fn func() (T, error)) (T,
 		return zero, r.errorf("the transaction was rolled back while the function ran")
 	}
 	return decoded, nil
+}
+
+// encode is jsonvalue.Encode with a limit on the size.
+func encode[T any](value T, maxBytes int) (result []byte, decoded T, err error) {
+	result, decoded, err = jsonvalue.Encode(value)
+	if err == nil && len(result) > maxBytes {
+		err = fmt.Errorf("the value has %d bytes as JSON: must be %d or fewer", len(result), maxBytes)
+	}
+	return result, decoded, err
 }
 
 // record is the row of one submission, as seen from one transaction.

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
 	"github.com/gin-gonic/gin"
 	echo4 "github.com/labstack/echo/v4"
 	echo5 "github.com/labstack/echo/v5"
@@ -22,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echo5lock"
 	"github.com/latchkit/latchkit/echolock"
@@ -43,8 +45,8 @@ type (
 	submitFunc func(body string) string
 )
 
-// adapters put pay behind replay and a lock on the order. Their WithSuccess accepts every status, so
-// that only the mismatch itself keeps the 422 from being stored.
+// adapters put pay behind replay and a lock on the order. In HTTP, WithSuccess accepts every
+// status, so that only the mismatch itself keeps the 422 from being stored.
 var adapters = map[string]func(locks *core.Locks, pay payFunc) submitFunc{
 	"gin": func(locks *core.Locks, pay payFunc) submitFunc {
 		r := gin.New()
@@ -117,6 +119,30 @@ var adapters = map[string]func(locks *core.Locks, pay payFunc) submitFunc{
 				return err.Error()
 			}
 			return reply.(*wrapperspb.StringValue).Value
+		}
+	},
+	"connect": func(locks *core.Locks, pay payFunc) submitFunc {
+		replay := connectlock.NewInterceptor(connectlock.Header("Idempotency-Key"), connectlock.WithLocker(locks), connectlock.WithReplay(replayKeep))
+		lockOrder := connectlock.NewInterceptor(func(context.Context, any) (string, error) { return "order:42", nil }, connectlock.WithLocker(locks))
+		call := replay.WrapUnary(lockOrder.WrapUnary(func(ctx context.Context, _ connect.AnyRequest) (connect.AnyResponse, error) {
+			receipt, err := pay(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return connect.NewResponse(wrapperspb.String(receipt)), nil
+		}))
+
+		return func(body string) string {
+			request := connect.NewRequest(wrapperspb.String(body))
+			request.Header().Set("Idempotency-Key", "8e03978e")
+			response, err := call(context.Background(), request)
+			switch {
+			case connect.CodeOf(err) == connect.CodeInvalidArgument:
+				return mismatch
+			case err != nil:
+				return err.Error()
+			}
+			return response.Any().(*wrapperspb.StringValue).Value
 		}
 	},
 }

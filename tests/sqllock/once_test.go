@@ -303,23 +303,6 @@ func TestOnce_Limits(t *testing.T) {
 	})
 }
 
-// hugeValue is cheap to encode, unlike a string of that size under the race detector.
-type hugeValue struct{}
-
-func (hugeValue) MarshalJSON() ([]byte, error) {
-	return []byte(`"` + strings.Repeat("x", core.MaxResult) + `"`), nil
-}
-
-func (*hugeValue) UnmarshalJSON([]byte) error { return nil }
-
-func TestOnce_ValueTooLarge(t *testing.T) {
-	t.Parallel()
-	db := newDatabase(t, "sqlite").withTables()
-	tx := db.begin()
-	wantError(t, onceOf(submission("a"), hugeValue{})(tx.in), core.ErrInvalidOption)
-	db.wantRolledBack(tx)
-}
-
 func TestOnce_MissingTable(t *testing.T) {
 	onEachClient(t, func(t *testing.T, db *database) {
 		db.exec(`DROP TABLE latchkit`)

@@ -1,0 +1,17 @@
+package sqllock
+
+import (
+	"strings"
+	"testing"
+)
+
+// The tests that need a database and its driver are in tests/sqllock.
+
+func TestEncode_SizeLimit(t *testing.T) {
+	if result, _, err := encode("abc", 5); string(result) != `"abc"` || err != nil {
+		t.Errorf("at the limit: got %s, %v", result, err)
+	}
+	if _, _, err := encode("abcd", 5); err == nil || !strings.Contains(err.Error(), "6 bytes") {
+		t.Errorf("over the limit: got error %v", err)
+	}
+}
