@@ -6,11 +6,13 @@ import (
 	"net/http"
 	"net/http/httptest"
 
+	"connectrpc.com/connect"
 	"github.com/gin-gonic/gin"
 	"github.com/labstack/echo/v4"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echolock"
 	"github.com/latchkit/latchkit/ginlock"
@@ -32,6 +34,7 @@ var frameworks = []framework{
 	{"echo", true, serveEcho},
 	{"net/http", true, serveNetHTTP},
 	{"gRPC", false, serveGRPC},
+	{"connect", false, serveConnect},
 }
 
 // routePrefixes returns the first segments of n routes. Requests go to the last one, which is the
@@ -91,6 +94,20 @@ func serveGRPC(locker core.Locker, _ int) func() {
 	pay := func(context.Context, any) (any, error) { return order, nil }
 	return func() {
 		_, err := interceptor(context.Background(), order, info, pay)
+		check(err)
+	}
+}
+
+func serveConnect(locker core.Locker, _ int) func() {
+	order := wrapperspb.String("42")
+	request, response := connect.NewRequest(order), connect.NewResponse(order)
+	pay := connect.UnaryFunc(func(context.Context, connect.AnyRequest) (connect.AnyResponse, error) { return response, nil })
+	if locker != nil {
+		pay = connectlock.NewInterceptor(connectlock.Named("order", connectlock.Field("value")), connectlock.WithLocker(locker)).WrapUnary(pay)
+	}
+
+	return func() {
+		_, err := pay(context.Background(), request)
 		check(err)
 	}
 }
