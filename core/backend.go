@@ -2,27 +2,28 @@ package core
 
 import "github.com/latchkit/latchkit/core/driver"
 
-// What a store has to be able to do, and what it tells, is defined in package driver. These are its names for users.
+// These aliases let users work with backends without importing package driver.
 type (
-	// Backend is a store of locks: Redis, RedLock, Local, Timestamp, one of these with a fallback around it, or your own.
+	// Backend stores locks: [Redis], [RedLock], [Local], [Timestamp], one of these wrapped in a
+	// fallback, or your own.
 	Backend = driver.Backend
-	// Kind is the kind of a hold: Exclusive, Shared or Limited.
+	// Kind is a lock mode: [Exclusive], [Shared] or [Limited].
 	Kind = driver.Kind
-	// Info is what Inspect tells of a key.
+	// Info describes the state of a key, as returned by [Locks.Inspect].
 	Info = driver.Info
-	// Holder is one holder of a key. It carries no owner: that is a secret.
+	// Holder describes one holder of a key. It omits the owner token, which is a secret.
 	Holder = driver.Holder
-	// Waiter is one who waits for a key.
+	// Waiter describes one caller that waits for a key.
 	Waiter = driver.Waiter
-	// NodeInfo tells of one node of a RedLock.
+	// NodeInfo describes one node of a [RedLock].
 	NodeInfo = driver.NodeInfo
-	// BreakerEvent tells of a transition of a fallback's breaker.
+	// BreakerEvent reports a state change of a fallback's circuit breaker.
 	BreakerEvent = driver.BreakerEvent
 )
 
-// The kinds of hold.
+// The lock modes.
 const (
-	Exclusive = driver.Exclusive // one holder
-	Shared    = driver.Shared    // many readers, no exclusive holder beside them
-	Limited   = driver.Limited   // up to WithLimit holders
+	Exclusive = driver.Exclusive // a mutex, or the write side of a read-write lock
+	Shared    = driver.Shared    // the read side of a read-write lock; see WithShared
+	Limited   = driver.Limited   // a semaphore; see WithLimit
 )

@@ -2,50 +2,77 @@ package core
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// The errors of this package. Every error that it returns answers to at least one of them through errors.Is, or to the
-// error of the context that ended the call; causes below (a network error, a reply of the server) stay reachable through
-// errors.As.
+// Every error that this package returns matches, through [errors.Is], one of these errors or the
+// error of the context that ended the call. A wrapped cause, such as a network error or a server's
+// reply, stays reachable through [errors.As].
 var (
-	// ErrNotAcquired: somebody else holds the key. Errors of this kind are a *NotAcquiredError.
+	// ErrNotAcquired means that another caller holds the key. The error is a [*NotAcquiredError].
 	ErrNotAcquired = driver.ErrNotAcquired
-	// ErrUnavailable: the backend could not serve, so nothing is known about the key.
+
+	// ErrUnavailable means that the backend failed, so the state of the key is unknown.
 	ErrUnavailable = driver.ErrUnavailable
-	// ErrLost: the lease ended before it was released: it expired, or its key was taken away.
+
+	// ErrLost means that the lease ended before it was released: it expired, or its key was
+	// removed.
 	ErrLost = driver.ErrLost
+
 	// ErrReleased is the cause of a lease's context after Release.
 	ErrReleased = errors.New("latchkit: lease released")
-	// ErrMaxHold is the cause of a lease's context after WithMaxHold has passed.
+
+	// ErrMaxHold is the cause of a lease's context after the time set by [WithMaxHold].
 	ErrMaxHold = errors.New("latchkit: lease held for its maximum time")
-	// ErrNotHeld: the lease was released before.
+
+	// ErrNotHeld means that the lease was already released.
 	ErrNotHeld = errors.New("latchkit: lease not held")
-	// ErrInvalidKey: the key is empty, or AcquireAll was given none.
+
+	// ErrInvalidKey means that the key is empty, or that [AcquireAll] was given no keys.
 	ErrInvalidKey = errors.New("latchkit: invalid key")
-	// ErrInvalidOption: an option is out of its range, or the backend cannot do what it asks for.
+
+	// ErrInvalidOption means that an option is out of range or unsupported by the backend.
 	ErrInvalidOption = driver.ErrInvalidOption
-	// ErrClosed: Close was called, of the engine or of the Redis client.
+
+	// ErrClosed means that the engine or the Redis client was closed.
 	ErrClosed = driver.ErrClosed
-	// ErrNoLocker: neither a Locker was given nor a default one set.
+
+	// ErrNoLocker means that no [Locker] was given and no default is set.
 	ErrNoLocker = errors.New("latchkit: no locker: give one, or call core.SetDefault")
-	// ErrConflict: what stands at the key is not a lock. It is left as it is.
+
+	// ErrConflict means that the value stored at the key is not a lock. The value is not changed.
 	ErrConflict = driver.ErrConflict
-	// ErrTooManyWaiters: the key has as many waiters in this process as it may have.
+
+	// ErrTooManyWaiters means that 16,384 callers already wait for the key in this process.
 	ErrTooManyWaiters = errors.New("latchkit: too many waiters")
-	// ErrDenied: the server refused the command for lack of rights (NOAUTH, WRONGPASS, NOPERM). Trying again does not help.
+
+	// ErrDenied means that the server rejected the credentials or their permissions (NOAUTH,
+	// WRONGPASS, NOPERM).
 	ErrDenied = driver.ErrDenied
+
+	// ErrResultDropped means that [Lease.Complete] completed the key, but that the server does not
+	// accept a result of that size. Later callers learn that the work is done, without a result.
+	ErrResultDropped = driver.ErrResultDropped
 )
 
-// NotAcquiredError says that somebody else holds the key, or that the work was done and its key is kept.
+var errEmptyKey = fmt.Errorf(`%w: "": must not be empty`, ErrInvalidKey)
+
+// NotAcquiredError reports that the key is held by another caller, or is completed.
 type NotAcquiredError = driver.NotAcquiredError
 
-// QuarantineError says that too few nodes of a RedLock may grant a lock, for others have lost their memory. It is an
-// ErrUnavailable that passes; an Acquire with WithWait waits it out.
+// QuarantineError reports that too few nodes of a [RedLock] may grant locks, because the others
+// have lost their data. It is a temporary [ErrUnavailable], which [WithWait] waits out.
 type QuarantineError = driver.QuarantineError
 
+// isAny reports whether err matches one of targets.
 func isAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
+}
+
+// keyError adds the operation and the key to err.
+func keyError(operation, key string, err error) error {
+	return fmt.Errorf("latchkit: %s %s: %w", operation, driver.Quote(key), err)
 }

@@ -7,13 +7,13 @@ import (
 	"sync/atomic"
 )
 
-// Locker is what adapters and callers lock with. *Locks implements it.
+// Locker is the interface through which adapters and helpers take locks. [*Locks] implements it.
 type Locker interface {
 	// Acquire returns a lease on key, or an error of this package.
 	Acquire(ctx context.Context, key string, opts ...Option) (*Lease, error)
 }
 
-// LockerFunc is a function as a Locker.
+// LockerFunc adapts a function to the [Locker] interface.
 type LockerFunc func(ctx context.Context, key string, opts ...Option) (*Lease, error)
 
 // Acquire calls f.
@@ -21,12 +21,13 @@ func (f LockerFunc) Acquire(ctx context.Context, key string, opts ...Option) (*L
 	return f(ctx, key, opts...)
 }
 
-// Do runs fn under the lock. fn's context is the lease's: it ends when the lease is lost. Do releases when fn
-// returns or panics, also when ctx is dead by then.
+// Do runs fn under the lock. fn receives the lease's context, which is canceled if the lease is
+// lost. Do releases the lock when fn returns or panics, even if ctx has ended.
 //
-// The error is that of Acquire (fn did not run) or fn's own, joined with ErrLost when the lease was lost before fn
-// returned, for then somebody else may have run meanwhile. A release that could not reach the backend is no error
-// of Do: fn has run, and the key goes with the next attempt of the engine or with its TTL.
+// If Acquire fails, Do returns its error and fn does not run. Otherwise it returns fn's error, joined
+// with [ErrLost] if the lease was lost before fn returned, because another holder may then have run
+// at the same time. Do does not report a release that failed to reach the backend: fn has run, and
+// the key is freed by a retry or by its TTL.
 func Do(ctx context.Context, l Locker, key string, fn func(ctx context.Context) error, opts ...Option) error {
 	lease, err := orNoLocker(l).Acquire(ctx, key, opts...)
 	if err != nil {
@@ -35,7 +36,7 @@ func Do(ctx context.Context, l Locker, key string, fn func(ctx context.Context) 
 	return lease.runAndRelease(ctx, fn)
 }
 
-// runAndRelease runs fn under the lease and then releases it, unless fn has.
+// runAndRelease runs fn under the lease and then releases the lease, unless fn already did.
 func (l *Lease) runAndRelease(ctx context.Context, fn func(ctx context.Context) error) (err error) {
 	if l == nil {
 		return fn(ctx) // no lock is needed
@@ -58,11 +59,11 @@ type leaseKey struct{}
 
 var defaultLocker atomic.Pointer[Locker]
 
-// SetDefault sets what adapters without a Locker of their own use, from the next request on; nil means none. It may be
-// called at any time, from any goroutine.
+// SetDefault sets the Locker for adapters that have none of their own, starting with the next
+// request. nil removes it. It is safe for concurrent use.
 func SetDefault(l Locker) { defaultLocker.Store(&l) }
 
-// Default returns what SetDefault set, or nil. It may be called concurrently.
+// Default returns the Locker set by [SetDefault], or nil. It is safe for concurrent use.
 func Default() Locker {
 	if l := defaultLocker.Load(); l != nil {
 		return *l
@@ -78,9 +79,9 @@ func orNoLocker(l Locker) Locker {
 	return LockerFunc(func(context.Context, string, ...Option) (*Lease, error) { return nil, ErrNoLocker })
 }
 
-// JoinKey makes one key of several parts: unambiguous whatever the parts contain, so that ("a:b", "c") and
-// ("a", "b:c") are two keys. Parts are joined with ":"; a backslash or a colon inside a part is escaped by a
-// backslash. A list of one part is that part as it is when it needs no escape. No parts give "".
+// JoinKey builds an unambiguous key from parts, so that ("a:b", "c") and ("a", "b:c") are different
+// keys. It joins the parts with ":" and escapes backslashes and colons inside a part with a
+// backslash. Without parts it returns "".
 func JoinKey(parts ...string) string {
 	escaped := make([]string, len(parts))
 	for i, part := range parts {
@@ -89,6 +90,6 @@ func JoinKey(parts ...string) string {
 	return strings.Join(escaped, ":")
 }
 
-// An empty part stays apart from no part at all, since the number of colons that are not escaped tells how many
-// parts there are; no parts and one empty part are the same empty key, which Acquire refuses.
+// The number of unescaped colons gives the number of parts, so empty parts are preserved. The only
+// collision is between no parts and one empty part, and Acquire rejects that empty key.
 var joinEscape = strings.NewReplacer(`\`, `\\`, `:`, `\:`)

@@ -12,7 +12,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Forever as a wait means until ctx ends: WithWait(Forever).
+// Forever, passed to [WithWait], waits until the context ends.
 const Forever = time.Duration(math.MaxInt64)
 
 // The bounds and the default of a lease's TTL.
@@ -22,14 +22,15 @@ const (
 	DefaultTTL = 30 * time.Second
 )
 
-// MaxKeep is for how long a key may be kept after the work was done.
+// MaxKeep is the longest time for which a key can stay completed.
 const MaxKeep = 31 * 24 * time.Hour
 
-// MaxResult is how many bytes a result that is kept may have. A server takes a larger value slowly, or never.
+// MaxResult is the maximum size of a stored result in bytes.
 //
-// Everybody who asks for the key reads all of it, on connections that other locks share. What is read at the same time has to come
-// within half a second, which is some 50 MB at 1 Gbit/s: else callers get ErrUnavailable from a server that is well. So where many ask
-// at once, keep the name of a large result, and the result elsewhere.
+// Every caller of a completed key reads the whole result, over connections that other locks share.
+// If concurrent reads exceed what the network delivers in a second or two, callers get
+// [ErrUnavailable] from a healthy server. When many callers read a large result, store it elsewhere
+// and complete the key with a reference to it.
 const MaxResult = 16 << 20
 
 const (
@@ -42,19 +43,19 @@ const (
 	maxReplicaTimeout = time.Second
 )
 
-// Option sets how Acquire behaves. Options given to New are the defaults of every Acquire.
+// Option configures an Acquire. Options passed to [New] are the defaults for every Acquire.
 type Option func(*settings)
 
 type settings struct {
-	// driver.Hold has what the store is told: TTL, Kind, Limit, Fair, Label, Fingerprint, Replicas, and the prefix in Key.
+	// Hold has the settings that are passed to the backend, including the prefix in Key.
 	driver.Hold
 	wait    time.Duration
 	renew   bool
 	maxHold time.Duration
 	tracer  Tracer
-	logger  *slog.Logger    // nil: slog.Default
+	logger  *slog.Logger    // nil means slog.Default
 	closing <-chan struct{} // the engine's; see watchClose
-	err     error           // the first option out of range
+	err     error           // the error of the first invalid option
 }
 
 func defaults() settings {
@@ -72,16 +73,18 @@ func (s settings) with(opts []Option) (settings, error) {
 	return s, s.err
 }
 
-// require keeps the error of the first option that is out of range. It has a type parameter since an option within its range is not to
-// cost the memory of an interface.
-func require[T any](s *settings, within bool, option string, given T, allowed string) {
-	if !within && s.err == nil {
-		s.err = driver.Invalid(option, given, allowed)
+// require records the error of the first invalid option. It is generic so that a valid option does
+// not allocate by converting its value to an interface.
+func require[T any](s *settings, valid bool, option string, value T, rule string) {
+	if !valid && s.err == nil {
+		s.err = driver.Invalid(option, value, rule)
 	}
 }
 
-// WithTTL sets the lease's time to live, 10 ms to 24 h; 30 s unless set. It bounds how long the key outlives a
-// holder that crashes, not how long a hold may take: the watchdog renews it at a third. It does not bound the wait.
+// WithTTL sets the lease's time to live, between 10 ms and 24 h. The default is 30 s.
+//
+// The TTL limits how long a crashed holder blocks the key. It does not limit the work, because the
+// lease is renewed every third of the TTL, and it does not limit the wait.
 func WithTTL(d time.Duration) Option {
 	return func(s *settings) {
 		require(s, d >= MinTTL && d <= MaxTTL, "WithTTL", d, "between 10ms and 24h")
@@ -89,7 +92,8 @@ func WithTTL(d time.Duration) Option {
 	}
 }
 
-// WithWait sets how long Acquire waits for another holder: 0, the default, tries once; Forever waits until ctx ends.
+// WithWait sets how long Acquire waits for the key. The default, 0, tries once. [Forever] waits
+// until the context ends.
 func WithWait(d time.Duration) Option {
 	return func(s *settings) {
 		require(s, d >= 0, "WithWait", d, "at least 0")
@@ -97,11 +101,13 @@ func WithWait(d time.Duration) Option {
 	}
 }
 
-// WithoutRenewal leaves the lease to end with its TTL; Extend still works.
+// WithoutRenewal turns off automatic renewal, so the lease ends with its TTL unless [Lease.Extend]
+// is called. The holder then learns of a deleted key only from Extend or Release.
 func WithoutRenewal() Option { return func(s *settings) { s.renew = false } }
 
-// WithMaxHold ends the lease's context with ErrMaxHold after d, at least 1 ms, and stops renewal. The key stays
-// until Release or until the TTL has passed. On a lease that re-enters another it ends the context only, while others work on.
+// WithMaxHold cancels the lease's context with [ErrMaxHold] after d, which must be at least 1 ms,
+// and stops renewal. The key stays locked until Release or the end of the TTL. On a reentrant lease
+// it cancels only that lease's context, and the outer lease is still renewed.
 func WithMaxHold(d time.Duration) Option {
 	return func(s *settings) {
 		require(s, d >= time.Millisecond, "WithMaxHold", d, "at least 1ms")
@@ -109,15 +115,19 @@ func WithMaxHold(d time.Duration) Option {
 	}
 }
 
-// WithFair serves the waiters of all processes in order of arrival by the server's clock. Nobody passes them who asks
-// with WithFair as well; one that does not, and comes when the key is free, may. A process that has not been heard of for
-// 1 s, since it has died or stands still, is passed over, and has to stand at the end again. So each of those who wait
-// says three times a second that it does.
+// WithFair makes the lock a fair lock: waiters of all processes are served in the order in which
+// they reached the server. A caller without WithFair can still take the key at a moment when it is
+// free.
+//
+// Each fair waiter sends a heartbeat about three times a second. A waiter that has been silent for
+// 1 s, because its process died or is paused, is skipped and may lose its place.
 func WithFair() Option { return func(s *settings) { s.Fair = true } }
 
-// WithShared takes the key as one of many readers: no exclusive holder beside them. While an exclusive one waits, no new
-// readers come in; where one always does, only WithFair, for all of them, lets readers in. A reader dies alone: its end
-// keeps nobody out for longer than its own TTL.
+// WithShared takes the read side of a read-write lock. Any number of readers can hold the key, but
+// not together with an exclusive holder.
+//
+// A waiting writer blocks new readers, so a constant supply of writers starves readers unless all
+// callers use [WithFair]. Each reader has its own TTL.
 func WithShared() Option {
 	return func(s *settings) {
 		require(s, s.Kind != Limited, "WithShared", "", "used without WithLimit")
@@ -125,12 +135,12 @@ func WithShared() Option {
 	}
 }
 
-// WithLimit takes the key as one of at most n holders, 1 to 1,048,576. A permit whose holder dies comes back with its
-// TTL.
+// WithLimit makes the key a semaphore with n permits, between 1 and 1,048,576, and takes one of
+// them. The permit of a crashed holder returns when its TTL ends.
 //
-// The number belongs to the caller, not to the key: it is let in while fewer than its own n hold the key, whatever the
-// others said. So where callers differ, as they do while a new number is deployed, the greatest n is how many there may
-// be, and those with a smaller one wait for longer: after a change from 10 to 5 none comes in until fewer than 5 are left.
+// The limit belongs to the caller, not to the key: a caller is admitted while there are fewer than
+// its own n holders. If callers disagree, as they do while a new limit is deployed, the largest n
+// bounds the holders, and callers with a smaller n wait longer.
 func WithLimit(n int) Option {
 	return func(s *settings) {
 		require(s, n >= 1 && n <= maxLimit, "WithLimit", n, "between 1 and 1048576")
@@ -139,9 +149,12 @@ func WithLimit(n int) Option {
 	}
 }
 
-// WithPrefix stands before every key in the backend; none unless set. It must not contain "latchkit~", which names
-// companions, nor a { without a whole {tag}, which would part them from their lock in a Cluster. Give it to New: Inspect and ForceRelease
-// go by that one.
+// WithPrefix sets a prefix for every key in the backend. The default is none. Pass it to [New],
+// because Inspect and ForceRelease use the engine's prefix.
+//
+// The prefix must not contain "latchkit~", which marks latchkit's own keys. It may contain "{" only
+// as part of a complete {tag}; otherwise Redis Cluster would put a lock and its wait queue in
+// different slots.
 func WithPrefix(prefix string) Option {
 	return func(s *settings) {
 		require(s, !strings.Contains(prefix, driver.ReservedPrefix), "WithPrefix", strconv.Quote(prefix), "a string without "+driver.ReservedPrefix)
@@ -151,10 +164,12 @@ func WithPrefix(prefix string) Option {
 	}
 }
 
-// WithReplicas has Acquire wait until n replicas of the Redis server, 0 to 64, have the lock: at most timeout, 1 ms to 1 s.
-// If fewer have it by then, the lock is undone and Acquire says ErrUnavailable. It makes it unlikely, not impossible,
-// that a failover forgets the lock: a replica without it may be the one that is promoted. Renewals do not wait. n = 0,
-// the default, waits for none. Only Redis and Timestamp can do it; elsewhere it is an ErrInvalidOption.
+// WithReplicas makes Acquire wait until n replicas of the Redis server, between 0 and 64, have the
+// lock. If that takes longer than timeout, between 1 ms and 1 s, the lock is rolled back and Acquire
+// returns [ErrUnavailable]. The default, n = 0, waits for none. Renewals do not wait.
+//
+// This makes it unlikely, but not impossible, that a failover loses the lock, because a replica
+// without it may be promoted. Backends other than [Redis] and [Timestamp] return [ErrInvalidOption].
 func WithReplicas(n int, timeout time.Duration) Option {
 	return func(s *settings) {
 		require(s, n >= 0 && n <= maxReplicas, "WithReplicas", n, "between 0 and 64 replicas")
@@ -163,7 +178,8 @@ func WithReplicas(n int, timeout time.Duration) Option {
 	}
 }
 
-// WithLabel says who holds the key, for people who inspect it: at most 128 bytes, host/pid unless set. No secrets.
+// WithLabel names the holder for people who inspect the key. The label has at most 128 bytes and
+// must not contain secrets. The default is host/pid.
 func WithLabel(label string) Option {
 	return func(s *settings) {
 		require(s, len(label) <= maxLabel, "WithLabel", len(label), "at most 128 bytes")
@@ -171,9 +187,9 @@ func WithLabel(label string) Option {
 	}
 }
 
-// WithFingerprint says what the work is done for, such as a hash of the request: at most 128 bytes. Whoever is kept out learns
-// it (NotAcquiredError.Fingerprint). One that asks with another fingerprint than the holder's does not wait: it is not the same
-// work, and will not be after the wait.
+// WithFingerprint identifies the work, for example by a hash of the request, in at most 128 bytes.
+// A caller that finds the key held or completed under a different fingerprint fails at once, with
+// Mismatch set in its [NotAcquiredError] and without the stored result.
 func WithFingerprint(fingerprint string) Option {
 	return func(s *settings) {
 		require(s, len(fingerprint) <= maxFingerprint, "WithFingerprint", len(fingerprint), "at most 128 bytes")
@@ -181,11 +197,12 @@ func WithFingerprint(fingerprint string) Option {
 	}
 }
 
-// WithLogger sets where an engine logs lost leases; slog.Default() unless set. Give it to New.
+// WithLogger sets the logger for lost leases and other problems that no caller sees. Pass it to
+// [New]. The default is [slog.Default].
 func WithLogger(l *slog.Logger) Option { return func(s *settings) { s.logger = l } }
 
-// WithTracer has t told what happens; see Tracer, and otellock for one. Nil, the default, means none. A Backend hears of
-// the one that New is given.
+// WithTracer sets the [Tracer]; package otellock provides one. The default, nil, means none. Events
+// of the backend go to the Tracer that was passed to [New].
 func WithTracer(t Tracer) Option { return func(s *settings) { s.tracer = t } }
 
 // watchClose returns an Option that sets *closing to a channel that is closed when the engine's

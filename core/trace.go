@@ -5,54 +5,66 @@ import (
 	"time"
 )
 
-// Tracer is told what the engine does; otellock turns it into spans and metrics. Its methods are called from many
-// goroutines, must not block and must not call the engine. Without a Tracer the cost is a nil check.
+// Tracer receives the engine's events. Package otellock turns them into spans and metrics. Without
+// a Tracer the cost is a nil check.
 //
-// A context that a Tracer returns goes to the backend's trips only, never into the lease's, or a handler's spans
-// would become children of one that has ended.
+// The methods are called concurrently, and never while the engine's mutex is held. They should
+// return quickly. A method that blocks delays the Acquire or Release that it traces, but never a
+// renewal. A panic is recovered and logged, and the call goes on.
+//
+// A context that a Tracer returns is passed to the backend only. It does not become the lease's
+// context, because a handler's spans would then be children of a span that has ended.
 type Tracer interface {
-	// AcquireStart is called when an Acquire begins; each is followed by one AcquireEnd with the returned context.
+	// AcquireStart is called when an Acquire begins. It is followed by exactly one AcquireEnd,
+	// which receives the returned context.
 	AcquireStart(ctx context.Context, e AcquireStart) context.Context
-	// AcquireEnd returns a mark, which the engine keeps with the hold and hands back in the events below. When
-	// the Acquire failed the mark is dropped.
+
+	// AcquireEnd returns a mark, which the engine stores with the hold and passes to the events
+	// below. The mark of a failed or reentrant Acquire is dropped.
 	AcquireEnd(ctx context.Context, e AcquireEnd) (mark any)
-	// WaitStart and WaitEnd enclose the time in which an Acquire waits for another holder. They come in pairs
-	// between AcquireStart and AcquireEnd.
+
+	// WaitStart and WaitEnd enclose the time that an Acquire waits for another holder. They are
+	// called as a pair, between AcquireStart and AcquireEnd.
 	WaitStart(ctx context.Context, key string)
 	WaitEnd(ctx context.Context, key string)
-	// HoldStart and HoldEnd enclose a hold: from a single place each, in pairs whatever happens. Re-entry starts
-	// no hold of its own. HoldStart comes before AcquireEnd, and under the engine's lock: all it may do is count.
+
+	// HoldStart and HoldEnd enclose a hold, and are always called as a pair. HoldStart comes before
+	// AcquireEnd, and HoldEnd after it. A reentrant Acquire does not start a hold. The HoldEnd of
+	// a lost hold may be called on another goroutine, shortly after the lease's context has ended.
 	HoldStart(e HoldStart)
 	HoldEnd(e HoldEnd)
-	// ReleaseStart and ReleaseEnd enclose the Release that ends a hold, and each that finds its hold lost.
+
+	// ReleaseStart and ReleaseEnd enclose a Release that ends a hold or finds it lost.
 	ReleaseStart(ctx context.Context, e ReleaseStart) context.Context
 	ReleaseEnd(ctx context.Context, e ReleaseEnd)
-	// Renewed is called after each renewal by the watchdog, successful or not.
+
+	// Renewed is called after each automatic renewal, whether or not it succeeded.
 	Renewed(e Renewal)
 }
 
-// Noter is a Tracer that leaves a note beside the lock in the backend, for those whom the lock keeps out; at most
-// 128 bytes, more is cut off. It must hold no secret.
+// Noter is a [Tracer] that stores a note with the lock, which contenders and operators can read.
+// The note is truncated to 128 bytes and must not contain secrets.
 type Noter interface {
 	Note(ctx context.Context) string
 }
 
-// BreakerTracer is a Tracer that wants to hear of a fallback's breaker. Calls are in order and hold no lock.
+// BreakerTracer is a [Tracer] that receives the state changes of a fallback's circuit breaker. The
+// calls are made in order, from a background goroutine.
 type BreakerTracer interface {
 	Breaker(e BreakerEvent)
 }
 
-// ClockTracer is a Tracer that wants to hear of the clocks of a RedLock's nodes.
+// ClockTracer is a [Tracer] that receives the clock offsets of a RedLock's nodes.
 type ClockTracer interface {
-	// ClockOffset tells how far the clock of node is ahead of this process's (negative: behind), give or take
-	// half a round trip.
+	// ClockOffset reports how far the clock of node is ahead of this process's clock (negative if
+	// it is behind). It is accurate to half a round trip.
 	ClockOffset(backend, node string, offset time.Duration)
 }
 
-// AcquireStart tells of an Acquire that begins.
+// AcquireStart describes an Acquire that begins.
 type AcquireStart struct {
 	Backend string
-	Key     string // as given to Acquire, without the prefix
+	Key     string // as passed to Acquire, without the prefix
 	Kind    Kind
 	Fair    bool
 	TTL     time.Duration
@@ -60,58 +72,67 @@ type AcquireStart struct {
 	Label   string
 }
 
-// Outcome is how an Acquire ended.
+// Outcome classifies the result of an Acquire.
 type Outcome string
 
 // The outcomes of an Acquire.
 const (
 	OutcomeAcquired  Outcome = "acquired"
-	OutcomeReplayed  Outcome = "replayed"  // the work was done before, and the caller has what came of it
-	OutcomeContended Outcome = "contended" // it may not wait, and others hold the key
-	OutcomeTimeout   Outcome = "timeout"   // its wait or its context's deadline ended, and the backend is not known to be away
-	OutcomeCanceled  Outcome = "canceled"  // its context was cancelled
+	OutcomeReplayed  Outcome = "replayed"  // the key was completed, and the caller got the result
+	OutcomeContended Outcome = "contended" // the key was busy, and the caller did not wait
+	OutcomeTimeout   Outcome = "timeout"   // the wait or the deadline ended, with no backend failure
+	OutcomeCanceled  Outcome = "canceled"  // the context was canceled
 	OutcomeError     Outcome = "error"
 )
 
-// AcquireEnd tells how an Acquire ended, and where its time went.
+// AcquireEnd describes how an Acquire ended and where it spent its time.
 type AcquireEnd struct {
 	AcquireStart
 	Outcome  Outcome
 	Err      error
 	Lease    *Lease        // nil unless acquired
 	Reentry  bool          // the context already held the key
-	HandOff  bool          // passed on inside the process, without a trip
-	Attempts int           // trips to the backend
-	Waited   time.Duration // how long the Acquire took in all
-	// The parts of Waited: behind others of this process, for the backend, for a holder elsewhere.
+	HandOff  bool          // handed off inside the process, without a backend call
+	Attempts int           // number of backend calls
+	Waited   time.Duration // total duration of the Acquire
+
+	// InGate, InBackend and ForHolder are the parts of Waited that were spent in the local wait
+	// queue, on the backend, and waiting for a holder after a failed attempt.
 	InGate, InBackend, ForHolder time.Duration
-	// HolderNote is the note of the holder that kept the Acquire out, where it is known.
+
+	// HolderMark is the mark of the holder that blocked the Acquire, if it is in this process.
+	HolderMark any
+
+	// HolderNote is the note of the holder that blocked the Acquire, if it is known.
 	HolderNote string
 }
 
-// HoldStart tells of a hold that begins.
+// HoldStart describes a hold that begins.
 type HoldStart struct {
 	Backend  string
 	Key      string
 	Kind     Kind
-	Degraded bool // granted without the store, by a fallback
-	// DegradedReason is why, in a word or two of few values.
+	Degraded bool // granted by a fallback, without the backend
+
+	// DegradedReason says why, and has few enough values to be a metric label.
 	DegradedReason string
 }
 
-// HoldEnd tells of a hold that has ended.
+// HoldEnd describes a hold that has ended.
 type HoldEnd struct {
 	HoldStart
 	Mark any
 	Held time.Duration
-	// Cause is ErrReleased, or ErrLost wrapped with its reason. WithMaxHold and Close end contexts, and no
-	// holds.
+
+	// Cause is ErrReleased, or an error that matches ErrLost. WithMaxHold and Close cancel contexts,
+	// but do not end a hold by doing so.
 	Cause error
-	// Reason of a loss: "expired", "deleted", "taken", "unavailable", "forced", "closed"; empty otherwise.
+
+	// Reason is empty after a release. After a loss it is as in [LostLease].
 	Reason string
 }
 
-// ReleaseStart tells of a Release that begins.
+// ReleaseStart describes a Release that begins.
 type ReleaseStart struct {
 	Backend string
 	Key     string
@@ -119,22 +140,21 @@ type ReleaseStart struct {
 	Mark    any
 }
 
-// ReleaseEnd tells how a Release ended.
+// ReleaseEnd describes how a Release ended.
 type ReleaseEnd struct {
 	ReleaseStart
 	HandOff bool
 	Err     error
 }
 
-// Renewal tells of a renewal by the watchdog.
+// Renewal describes an automatic renewal.
 type Renewal struct {
 	Backend string
 	Key     string
 	Kind    Kind
 	Mark    any
 	TTL     time.Duration
-	// Slack is what was left of the lease when the renewal was answered.
-	Slack time.Duration
-	Took  time.Duration
-	Err   error // nil: renewed
+	Slack   time.Duration // what was left of the lease when the reply arrived
+	Took    time.Duration
+	Err     error // nil if the lease was renewed
 }
