@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -13,402 +12,356 @@ import (
 	"github.com/latchkit/latchkit/internal/stack"
 )
 
-// Acquire takes a lease on key.
+// Acquire takes a lease on key. It tries once, unless [WithWait] lets it wait. It returns when the
+// lock is acquired, the key is completed, the wait is over or ctx ends. The lease's context is a
+// child of ctx.
 //
-// It tries once unless WithWait says otherwise, and returns at the first of: acquired, completed by another, wait spent, ctx
-// ended. ctx is the lease's lifetime too: the lease's context is its child. An Acquire under the context of a lease on the same
-// key succeeds at once, with the same fence, and is counted: the key is free with the last Release. TTL, renewal and label are
-// those of the hold then; a reader, or a holder of a permit, who asks for another kind of hold gets ErrInvalidOption.
+// Acquire is reentrant: under the context of a lease on the same key it succeeds at once, with the
+// same fencing token, TTL, renewal and label. The key is freed by the last Release. A reader or the
+// holder of a permit cannot change its lock mode that way, and gets [ErrInvalidOption].
 //
-// Errors: ErrNotAcquired (a *NotAcquiredError) when somebody else holds the key, joined with ctx's error when that
-// ended the wait; ErrUnavailable when the backend could not serve; ErrConflict, ErrDenied, ErrInvalidKey,
-// ErrInvalidOption, ErrTooManyWaiters, ErrClosed; ErrLost when the lease that it re-enters was lost; ctx's error.
+// The errors are:
+//   - [ErrNotAcquired], as a [*NotAcquiredError], if the key is held or completed. It wraps ctx's
+//     error if that ended the wait.
+//   - [ErrUnavailable] if the backend failed or did not reply.
+//   - [ErrLost] if the lease that it would re-enter is lost.
+//   - [ErrConflict], [ErrDenied], [ErrInvalidKey], [ErrInvalidOption], [ErrTooManyWaiters],
+//     [ErrClosed], or ctx's error.
 func (locks *Locks) Acquire(ctx context.Context, key string, opts ...Option) (*Lease, error) {
-	s := locks.settings
-	if len(opts) > 0 {
-		var err error
-		if s, err = s.with(opts); err != nil {
-			return nil, err
-		}
-	}
-	if key == "" {
-		return nil, fmt.Errorf("%w: %q: allowed is any string of at least 1 byte", ErrInvalidKey, key)
-	}
-	s.Key.Name = key
-	c := locks.callers.Get().(*caller)
-	c.locks, c.ctx, c.trip, c.settings, c.came = locks, ctx, ctx, s, time.Now()
-	lease, err := c.traced()
-	if err != nil {
-		c.copyResult(err)
-	}
-	*c = caller{wake: c.wake}
-	locks.callers.Put(c)
+	w := locks.waiterPool.Get().(*waiter)
+	w.locks, w.ctx, w.backendCtx, w.settings = locks, ctx, ctx, locks.settings
+	lease, err := w.run(key, opts)
+
+	*w = waiter{wakeup: w.wakeup}
+	locks.waiterPool.Put(w)
 	return lease, err
 }
 
-// copyResult gives the caller a result of its own, if the work was done before, and none of other work.
-func (c *caller) copyResult(err error) {
-	var busy *NotAcquiredError
-	if errors.As(err, &busy) && busy.Result != nil {
-		if busy.Result = bytes.Clone(busy.Result); c.differs(busy.Fingerprint) {
-			busy.Result = nil
+// waiter is one call of Acquire. It alternates between sleeping and making attempts, which are
+// calls of the backend's Acquire.
+//
+// While it is parked, any goroutine that holds Locks.mu may send it one transition. The sender
+// must not touch the waiter afterwards, because the waiter may return and be reused.
+type waiter struct {
+	locks      *Locks
+	ctx        context.Context // as passed to Acquire
+	backendCtx context.Context // ctx with the values that the Tracer added
+	settings                   // its Hold describes the latest attempt
+	arrived    time.Time
+	outer      *scope // the leases under which Acquire was called
+	wakeup     chan transition
+
+	key            *keyState // nil until it has entered
+	state          waiterState
+	hasWaited      bool // it has been parked at least once
+	attempts       int
+	seen           generations // the key's generations when the latest attempt began
+	missedWakeup   bool        // it was woken during the latest attempt
+	queueEntry                 // its position in the key's wait queue
+	schedule.Place             // the end of its wait, or a fair waiter's next heartbeat
+
+	// cleanupsTried is closed when the cleanups that may have blocked its last attempt have been
+	// tried. It is usually nil.
+	cleanupsTried <-chan struct{}
+
+	trace acquireTrace
+}
+
+type waiterState uint8
+
+const (
+	attempting waiterState = iota // it is calling the backend, or is about to
+	parked                        // it sleeps until it receives a transition
+)
+
+// transition tells a waiter what to do next.
+type transition struct {
+	step  step
+	lease *Lease // for stepReturn
+	err   error  // for stepReturn
+}
+
+type step uint8
+
+const (
+	stepReturn step = iota
+	stepAttempt
+	stepSleep
+)
+
+// run validates the call, acquires the lock and reports it to the Tracer.
+func (w *waiter) run(key string, opts []Option) (*Lease, error) {
+	if err := w.apply(opts); err != nil {
+		return nil, err
+	}
+	if key == "" {
+		return nil, errEmptyKey
+	}
+	w.Key.Name, w.arrived = key, time.Now()
+
+	w.traceAcquireStart()
+	lease, err := w.acquire()
+	if err != nil {
+		w.personalizeRefusal(err)
+	}
+	w.traceAcquireEnd(lease, err)
+	return lease, err
+}
+
+// acquire re-enters a hold of the context if there is one, and otherwise competes for the key.
+func (w *waiter) acquire() (*Lease, error) {
+	if w.ctx.Err() != nil {
+		return nil, w.contextError(nil)
+	}
+
+	w.outer = scopeOf(w.ctx)
+	if lease, err := w.reenter(); lease != nil || err != nil {
+		return lease, err
+	}
+	if err := w.joinRemoteHold(); err != nil {
+		return nil, err
+	}
+
+	next := w.enter()
+	for {
+		switch next.step {
+		case stepAttempt:
+			next = w.handleReply(w.attempt())
+		case stepSleep:
+			next = w.sleep()
+		case stepReturn:
+			return next.lease, next.err
 		}
 	}
 }
 
-// caller is an Acquire on its way. It asks the backend when it is its turn in the line of its key, and sleeps in between.
-type caller struct {
-	locks *Locks
-	ctx   context.Context // Acquire's
-	trip  context.Context // the same with what the Tracer has added, for the backend's trips
-	settings
-	came  time.Time // when its wait began
-	outer *Lease    // the innermost lease under which it runs
+// enter registers the waiter with its key. It fails without a backend call if this process already
+// knows the result, and otherwise decides whether the waiter starts with an attempt or sleeps.
+func (w *waiter) enter() transition {
+	locks := w.locks
+	locks.mu.Lock()
+	defer locks.unlock()
+	if locks.state != engineOpen {
+		return transition{err: ErrClosed}
+	}
 
-	line           *line
-	schedule.Place                 // when its wait is over; a fair one is to ask again before
-	rests          bool            // it is to sleep before it asks; for its own goroutine only
-	asks           bool            // it is its turn: it asks the backend, or will at once
-	waits          bool            // it has slept, or is about to
-	kept           bool            // the Tracer knows that it waits for another holder, and not for the backend only
-	wake           chan verdict    // whoever sends on it leaves the caller alone from then on
-	seen           events          // what had happened to the key when it asked
-	leftovers      []chan struct{} // of others, to be waited for before it asks again; mostly none
-	story          AcquireEnd      // what the Tracer is told in the end
+	ks := locks.keyStateLocked(w.Key)
+	ks.expireHoldsLocked()
+
+	// A joining caller shares the existing hold, so a local holder does not block it.
+	busy := ks.localRefusalLocked()
+	blocked := busy != nil && w.Join == ""
+	if blocked {
+		w.traceHolderLocked(ks, busy)
+		if w.wait == 0 || !w.canWaitOut(busy) {
+			return transition{err: busy}
+		}
+	}
+
+	// A caller that does not wait bypasses the queue.
+	if w.wait == 0 {
+		w.key = ks
+		w.startAttemptLocked()
+		return transition{step: stepAttempt}
+	}
+
+	if ks.queue.size >= maxWaiters {
+		return transition{err: fmt.Errorf("%w: %s already has %d in this process",
+			ErrTooManyWaiters, driver.Quote(w.Key.Name), maxWaiters)}
+	}
+	w.key = ks
+	ks.queue.add(w)
+	if w.mayAttemptOnArrivalLocked(blocked) {
+		w.startAttemptLocked()
+		return transition{step: stepAttempt}
+	}
+
+	// A newcomer with a short wait must not sit out a long backoff if the backend has recovered.
+	if errors.Is(ks.lastFailure, ErrUnavailable) {
+		ks.pollWithinLocked(minOutageBackoff)
+	}
+	w.parkLocked(0)
+	return transition{step: stepSleep}
 }
 
-// verdict ends a sleep: with a lease that was handed on, with the error of a wait that is over, or with neither when it is the
-// caller's turn to ask.
-type verdict struct {
-	lease *Lease
+// mayAttemptOnArrivalLocked reports whether a waiter that has just joined the queue calls the
+// backend at once. blocked says whether a local holder excludes it.
+func (w *waiter) mayAttemptOnArrivalLocked(blocked bool) bool {
+	ks := w.key
+	switch {
+	case w.Fair:
+		// The backend orders fair waiters, so each must take its place there at once.
+		return true
+	case blocked, ks.exclusiveReleases > 0:
+		// The attempt would fail.
+		return false
+	case ks.yielding && w.Fingerprint == "":
+		// Another process goes first.
+		return false
+	}
+
+	first := ks.queue.first()
+	switch {
+	case w == first:
+		return true
+	case w.Fingerprint != "" && w.Fingerprint != first.Fingerprint:
+		// A mismatch must be reported at once, not after the queue has drained.
+		return true
+	case w.Kind == Limited && ks.queue.hasWaitedWithLimit(w.Limit):
+		// Any permit that this waiter could get belongs to one that came earlier.
+		return false
+	case w.Limit > first.Limit:
+		// There may be room under this waiter's limit although there is none under the first's.
+		return true
+	default:
+		// Readers and permits can succeed together, so they queue only behind a parked waiter.
+		return w.Kind != Exclusive && first.state == attempting
+	}
+}
+
+// startAttemptLocked records that the waiter is about to call the backend.
+func (w *waiter) startAttemptLocked() {
+	ks := w.key
+	ks.queue.unpark(w)
+	w.seen, w.missedWakeup = ks.generations, false
+	ks.beginCallLocked()
+
+	// A ticket is a place in the backend's wait queue. Every fair waiter has one. Of the others only
+	// the first gets one, because only it reacts to wake-ups, and only once the key has proved to be
+	// contended, so that an uncontended lock does not pay for it.
+	needsTicket := w.wait > 0 && (w.Fair || ks.watching && ks.queue.first() == w)
+	if needsTicket && w.Turn == "" {
+		description := w.Hold
+		description.Since = w.arrived
+		w.Turn = driver.NewTurn(driver.NewOwner()[:16], description)
+		ks.queue.indexTicket(w)
+	}
+}
+
+// errAbandoned is the result of an attempt whose context ended before the reply arrived.
+var errAbandoned = errors.New("latchkit: attempt abandoned")
+
+// pendingAcquire is a backend call that may outlive its waiter.
+type pendingAcquire struct {
+	hold  driver.Hold
+	done  chan struct{} // closed when grant and err are set
+	grant driver.Grant
 	err   error
 }
 
-// acquire returns a lease on a hold that the context has already, or on a new one.
-func (c *caller) acquire() (*Lease, error) {
-	if c.ctx.Err() != nil {
-		return nil, c.interrupted(nil)
-	}
-	c.outer, _ = FromContext(c.ctx)
-	if lease, err := c.reenter(); lease != nil || err != nil {
-		return lease, err
-	}
-	if err := c.takePart(); err != nil {
-		return nil, err
-	}
-	if err := c.enter(); err != nil {
-		return nil, err
-	}
-	for {
-		if c.rests {
-			if lease, err := c.sleep(); lease != nil || err != nil {
-				return lease, err
-			}
-		}
-		c.awaitLeftovers()
-		c.Owner, c.Since = driver.NewOwner(), time.Now() // a hold is as old as its grant, however long it was waited for
-		grant, err := c.ask()
-		c.story.InBackend += time.Since(c.Since)
-		if lease, err := c.answered(grant, err); lease != nil || err != nil {
-			return lease, err
-		}
-	}
-}
+// attempt calls the backend once. If the context ends first, it returns errAbandoned at once, and
+// leaves a rollback to undo whatever the call still achieves.
+func (w *waiter) attempt() (driver.Grant, error) {
+	w.awaitCleanups()
 
-// awaitLeftovers waits until what others have left behind is cleared away, but not for a backend that does not answer.
-func (c *caller) awaitLeftovers() {
-	if len(c.leftovers) == 0 {
-		return
-	}
-	ctx, cancel := context.WithDeadline(c.ctx, c.came.Add(driver.TripLimit))
-	defer cancel()
-	for _, cleared := range c.leftovers {
-		select {
-		case <-cleared:
-		case <-ctx.Done():
-		}
-	}
-}
+	// Each attempt has its own owner, so that rolling back one cannot release a later one.
+	w.Owner, w.Since = driver.NewOwner(), time.Now()
+	w.attempts++
+	defer w.traceAttemptEnd()
 
-// enter joins the line of the key, unless the caller is refused there.
-func (c *caller) enter() error {
-	locks := c.locks
-	locks.mu.Lock()
-	defer locks.unlock()
-	if locks.closed {
-		return ErrClosed
+	// A context that cannot end needs no second goroutine.
+	if w.ctx.Done() == nil {
+		return w.locks.callAcquire(w.backendCtx, w.Hold)
 	}
-	l := locks.lineOf(c.Key)
-	l.expire()
-	holder := l.holder()
-	if holder != nil && c.Join == "" {
-		c.story.HolderNote = holder.Note
-		if c.wait == 0 || holder.complete || c.differs(holder.Fingerprint) {
-			return holder.refusal()
-		}
+	if w.ctx.Err() != nil {
+		return driver.Grant{}, errAbandoned
 	}
-	c.line = l
-	if c.wait == 0 {
-		l.turn(c)
-		return nil
-	}
-	if len(l.waiters) >= maxWaiters {
-		return fmt.Errorf("%w: %s has %d in this process", ErrTooManyWaiters, driver.Quote(c.Key.Name), maxWaiters)
-	}
-	l.waiters = append(l.waiters, c)
-	if l.mayAsk(c, holder != nil) {
-		l.turn(c)
-	} else {
-		l.rest(c)
-	}
-	return nil
-}
 
-// ask puts the question to the backend. A caller whose context ends before the answer returns at once, and a cleanup releases what the
-// question is still granted.
-func (c *caller) ask() (driver.Grant, error) {
-	c.story.Attempts++
-	if c.ctx.Done() == nil {
-		return c.locks.backend.Acquire(c.trip, c.Hold)
-	}
-	if c.ctx.Err() != nil {
-		return driver.Grant{}, errLeft
-	}
-	q := &question{hold: c.Hold, answered: make(chan struct{})}
-	locks, trip := c.locks, context.WithoutCancel(c.trip) // the caller may be gone before they are needed
+	// The goroutine must not use w, which may be reused before the reply arrives.
+	locks, ctx := w.locks, context.WithoutCancel(w.backendCtx)
+	call := &pendingAcquire{hold: w.Hold, done: make(chan struct{})}
 	stack.Go(func() {
-		q.grant, q.err = locks.backend.Acquire(trip, q.hold)
-		close(q.answered)
+		call.grant, call.err = locks.callAcquire(ctx, call.hold)
+		close(call.done)
 	})
+
 	select {
-	case <-q.answered:
-		return q.grant, q.err
-	case <-c.ctx.Done():
+	case <-call.done:
+		return call.grant, call.err
+	case <-w.ctx.Done():
 		locks.mu.Lock()
 		defer locks.unlock()
-		c.line.cleanUp(&cleanup{hold: q.hold, question: q})
-		return driver.Grant{}, errLeft
+		w.key.rollBackAbandonedLocked(call)
+		return driver.Grant{}, errAbandoned
 	}
 }
 
-// question is an attempt whose caller may leave before it is answered.
-type question struct {
-	hold     driver.Hold
-	grant    driver.Grant
-	err      error
-	answered chan struct{}
-}
-
-// errLeft is the answer to a caller who has left.
-var errLeft = errors.New("latchkit: the caller has left")
-
-// unsure tells whether the backend may have granted an attempt that was answered with err, or may do so yet. A caller who has left needs
-// no undoing: his question has its cleanup.
-func unsure(err error) bool {
-	return err != nil && !isAny(err, errLeft, ErrNotAcquired, driver.ErrUnsent, ErrInvalidOption, ErrConflict, ErrDenied, ErrClosed, ErrLost)
-}
-
-// mostAttempts is how often a caller who may not wait asks at most while others leave things behind.
-const mostAttempts = 4
-
-// answered says what comes of the backend's answer: a lease, an error, or neither when the caller goes on.
-func (c *caller) answered(grant driver.Grant, err error) (*Lease, error) {
-	locks, l := c.locks, c.line
-	locks.mu.Lock()
-	defer locks.unlock()
-	l.expire()
-	var left error
-	if err == errLeft { // while the question still counts: a backend that is silent is an obstacle
-		left = c.interrupted(l.obstacle())
-	}
-	l.trips--
-	c.rests = false
-	granted := err == nil
-	done := l.completed(c) // not nil: the work was done here, so a grant is of no use
-	if granted && done == nil {
-		if err = c.tooLate(); err == nil {
-			return c.granted(grant), nil
-		}
-	}
-	// No lease comes of this answer. What was granted, or may be yet, is given back.
-	litter := len(l.leftovers) > 0 || l.cleared != c.seen.cleared // by others
-	if granted || unsure(err) || grant.Repeated {
-		undone := c.Hold
-		undone.Turn = "" // it may wait on, and keeps its place in the backend's line
-		l.cleanUp(&cleanup{hold: undone, unsure: !granted || grant.Repeated})
-	}
-	if done != nil && err != errLeft {
-		err = done
-	}
-
-	if c.waitsFor(err) {
-		l.heard = err
-	}
-	var busy *NotAcquiredError
-	if errors.As(err, &busy) {
-		busy.Key = c.Key.Name
-		c.story.HolderNote = busy.Note
-	}
-	switch {
-	case left != nil:
-		err = left
-	case time.Since(c.came) < c.wait && !locks.closed && c.waitsFor(err):
-		c.waitOn(err)
-		return nil, nil
-	case locks.closed && c.wait > 0 && c.waitsFor(err):
-		err = ErrClosed
-	case busy != nil && !busy.Completed && litter && c.story.Attempts < mostAttempts && time.Since(c.came) < driver.TripLimit:
-		// What kept it out may have been left behind by a caller who gave up: then nobody holds the key.
-		c.leftovers = slices.Clone(l.leftovers)
-		l.turn(c)
-		return nil, nil
-	case busy == nil && err != ErrClosed:
-		err = fmt.Errorf("latchkit: acquire %s: %w", driver.Quote(c.Key.Name), err)
-	}
-	return nil, l.refuse(c, err)
-}
-
-// tooLate returns why the grant that has just come is of no use any more, or nil.
-func (c *caller) tooLate() error {
-	switch {
-	case c.locks.closed:
-		return ErrClosed
-	case !time.Now().Before(deadline(c.Since, c.TTL)):
-		return fmt.Errorf("%w: the answer came after the TTL of %v had passed", ErrUnavailable, c.TTL)
-	}
-	return nil
-}
-
-// granted takes the caller out of the line, and begins its hold.
-func (c *caller) granted(grant driver.Grant) *Lease {
-	l := c.line
-	l.leave(c)
-	lease := l.hold(c, grant)
-	if l.forced != c.seen.forced {
-		l.locks.later(func() { go l.locks.checkForced(lease.hold) })
-	}
-	return lease
-}
-
-// waitOn has a caller who was refused with err sleep, unless the answer is older than the latest news of the key.
-func (c *caller) waitOn(err error) {
-	l := c.line
-	if c.Replicas > 0 && errors.Is(err, ErrUnavailable) && !errors.Is(err, driver.ErrUnsent) {
-		// To the end of the line: others may be content with fewer replicas.
-		i := slices.Index(l.waiters, c)
-		l.waiters = append(slices.Delete(l.waiters, i, i+1), c)
-		if l.first() != c {
-			l.pollIn(pause(err))         // for whoever is first now
-			if !c.Fair && c.Turn != "" { // nor may its place in the backend's line keep them out
-				l.cleanUp(&cleanup{hold: c.Hold})
-				c.Turn = ""
-			}
-		}
-	}
-	if l.news != c.seen.news && (c.Fair || l.first() == c) {
-		l.turn(c)
+// awaitCleanups waits for the cleanups that may have blocked the previous attempt, but not for a
+// backend that does not reply.
+func (w *waiter) awaitCleanups() {
+	if w.cleanupsTried == nil {
 		return
 	}
-	l.rest(c)
-	l.listen()
-	if c.Kind == Limited { // where there is no permit for this one, there may be one for who is content with more beside him
-		if i := slices.IndexFunc(l.waiters, func(w *caller) bool { return w.Limit > c.Limit && !w.asks }); i >= 0 {
-			l.rouse(l.waiters[i])
-		}
-	}
-	if !c.Fair {
-		l.pollIn(pause(err))
+	ctx, cancel := context.WithDeadline(w.ctx, w.arrived.Add(driver.TripLimit))
+	defer cancel()
+
+	select {
+	case <-w.cleanupsTried:
+	case <-ctx.Done():
 	}
 }
 
-// waitsFor tells whether the caller may get the key by waiting. Not when the work is done, nor when the key is held for other work than
-// the caller's.
-func (c *caller) waitsFor(err error) bool {
-	var busy *NotAcquiredError
-	if errors.As(err, &busy) {
-		return !busy.Completed && !c.differs(busy.Fingerprint)
+// sleep blocks until the waiter receives a transition or its context ends.
+func (w *waiter) sleep() transition {
+	if w.tracer != nil {
+		defer w.traceSleepEnd(w.traceSleepStart())
+	}
+
+	select {
+	case next := <-w.wakeup:
+		return next
+	case <-w.ctx.Done():
+		return w.interruptSleep()
+	}
+}
+
+// interruptSleep removes a parked waiter whose context has ended.
+func (w *waiter) interruptSleep() transition {
+	locks, ks := w.locks, w.key
+	locks.mu.Lock()
+	defer locks.unlock()
+	ks.expireHoldsLocked()
+	err := w.contextError(w.obstacleLocked())
+
+	// A transition may have arrived at the same moment. A lease must not be dropped, and an attempt
+	// that will not be made must not count as in flight.
+	select {
+	case next := <-w.wakeup:
+		if next.step == stepReturn {
+			return next
+		}
+		ks.cancelCallLocked()
+	default:
+	}
+	return w.failLocked(err)
+}
+
+// personalizeRefusal adapts a refusal to this caller: it gets its own copy of a stored result, or
+// none if the result belongs to different work. The copy may be large, so mu is not held.
+func (w *waiter) personalizeRefusal(err error) {
+	busy := asBusy(err)
+	if busy == nil {
+		return
+	}
+	if busy.Mismatch = w.hasOtherFingerprint(busy); busy.Mismatch {
+		busy.Result = nil
+	}
+	busy.Result = bytes.Clone(busy.Result)
+}
+
+// hasOtherFingerprint reports whether the holder's work is known to differ from the waiter's.
+func (w *waiter) hasOtherFingerprint(busy *NotAcquiredError) bool {
+	return w.Fingerprint != "" && busy.Fingerprint != "" && busy.Fingerprint != w.Fingerprint
+}
+
+// canWaitOut reports whether waiting might overcome err. It cannot if the key is completed, or is
+// held for different work.
+func (w *waiter) canWaitOut(err error) bool {
+	if busy := asBusy(err); busy != nil {
+		return !busy.Completed && !w.hasOtherFingerprint(busy)
 	}
 	return errors.Is(err, ErrUnavailable)
 }
 
-// differs tells whether the holder's work is known to be another than the caller's.
-func (c *caller) differs(holder string) bool {
-	return c.Fingerprint != "" && holder != "" && holder != c.Fingerprint
-}
-
-// fairPause is how long a fair waiter sleeps at most: that it asks again says that it is still there.
-const fairPause = 300 * time.Millisecond
-
-// sleep returns when it is the caller's turn, with a lease when the key was handed on to it, or with an error when its wait is over.
-func (c *caller) sleep() (*Lease, error) {
-	if c.tracer != nil {
-		defer c.slept(time.Now())
-	}
-	select {
-	case told := <-c.wake:
-		return told.lease, told.err
-	case <-c.ctx.Done():
-		return c.interrupt()
-	}
-}
-
-// interrupt ends the sleep of a caller whose context has ended.
-func (c *caller) interrupt() (*Lease, error) {
-	locks, l := c.locks, c.line
-	locks.mu.Lock()
-	defer locks.unlock()
-	l.expire()
-	select {
-	case told := <-c.wake: // just now
-		if told != (verdict{}) {
-			return told.lease, told.err
-		}
-		l.trips--
-	default:
-	}
-	return nil, l.refuse(c, c.interrupted(l.obstacle()))
-}
-
-// due is called when the caller's wait is over, or a fair one is to ask again. One who asks just now will see it by itself.
-func (c *caller) due() {
-	l := c.line
-	l.expire()
-	switch {
-	case c.asks:
-	case time.Since(c.came) < c.wait, l.polite && c.Owner == "": // none is refused who has not asked
-		l.rouse(c)
-	default:
-		l.sendAway(c, c.spent(l.obstacle()))
-	}
-}
-
-// spent is the error of a wait that is over. heard is what stood in the way, if that is known.
-func (c *caller) spent(heard error) error {
-	var busy *NotAcquiredError
-	switch {
-	case heard == nil, heard == errSilent && time.Since(c.came) < silence:
-		return &NotAcquiredError{Key: c.Key.Name}
-	case errors.As(heard, &busy):
-		again := *busy
-		return &again
-	}
-	return fmt.Errorf("latchkit: acquire %s: %w", driver.Quote(c.Key.Name), heard)
-}
-
-// interrupted is the error of a caller whose context has ended.
-func (c *caller) interrupted(heard error) error {
-	cause := c.ctx.Err()
-	if reason := context.Cause(c.ctx); reason != cause {
-		cause = fmt.Errorf("%w: %w", cause, reason)
-	}
-	var busy *NotAcquiredError
-	switch {
-	case c.line == nil || len(c.leftovers) > 0 || heard == errSilent && time.Since(c.came) < silence: // nothing is known
-	case errors.As(c.spent(heard), &busy):
-		busy.Err = cause
-		return busy
-	default:
-		cause = fmt.Errorf("%w: %w", heard, cause)
-	}
-	return fmt.Errorf("latchkit: acquire %s: %w", driver.Quote(c.Key.Name), cause)
-}
+// hasTimeLeft reports whether the waiter's wait is still running.
+func (w *waiter) hasTimeLeft() bool { return time.Since(w.arrived) < w.wait }

@@ -3,11 +3,13 @@ package core_test
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
@@ -206,4 +208,83 @@ func TestCloseLeavesWithMaxHoldItsWord(t *testing.T) {
 			t.Errorf("the key was held for %v", took)
 		}
 	})
+}
+
+// The work goes on after its lease is lost, and then has a result to store.
+func TestClose_WaitsForWorkUnderALostLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := core.Local()
+		locks := newLocks(t, backend)
+		go func() {
+			_, _ = core.Once(t.Context(), locks, "order:42", time.Hour, func(context.Context) (int, error) {
+				time.Sleep(10 * time.Second)
+				return 7, nil
+			}, core.WithTTL(time.Second), core.WithoutRenewal())
+		}()
+		time.Sleep(2 * time.Second)
+
+		must(t, locks.Close(t.Context()))
+		if busy := completedState(t, newLocks(t, backend), "order:42"); string(busy.Result) != "7" {
+			t.Errorf("result %q, want 7", busy.Result)
+		}
+	})
+}
+
+func TestClose_WaitsForALeaseLostDuringShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := core.Local()
+		locks, operator := newLocks(t, backend), newLocks(t, backend)
+		lease := acquire(t, locks, "order:42", core.WithTTL(time.Second))
+		time.AfterFunc(time.Second, func() { _ = operator.ForceRelease(t.Context(), "order:42") })
+		time.AfterFunc(10*time.Second, func() { _ = lease.Complete(t.Context(), []byte("paid"), time.Hour) })
+
+		must(t, locks.Close(t.Context()))
+		completedState(t, operator, "order:42")
+	})
+}
+
+func TestClose_DoesNotWaitForAnAbandonedExpiredLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		acquire(t, locks, "cooldown", core.WithTTL(time.Second), core.WithoutRenewal())
+		must(t, locks.Close(t.Context()))
+	})
+}
+
+// subscribing is a Backend that counts its subscribers.
+type subscribing struct {
+	core.Backend
+	subscribers int
+}
+
+func (b *subscribing) Subscribe(func(event any)) (cancel func()) {
+	b.subscribers++
+	return func() { b.subscribers-- }
+}
+
+func TestClose_Unsubscribes(t *testing.T) {
+	backend := &subscribing{Backend: core.Local()}
+	locks := newLocks(t, backend)
+	newLocks(t, backend)
+	must(t, locks.Close(t.Context()))
+	must(t, locks.Close(t.Context()))
+	if backend.subscribers != 1 {
+		t.Errorf("%d subscribers, want the engine that is still open", backend.subscribers)
+	}
+}
+
+// Neither the backend's reference nor the timer of a released lease keeps the engine alive.
+func TestClose_FreesTheEngine(t *testing.T) {
+	backend := &reporting{Backend: core.Local()}
+	locks, err := core.New(backend, core.WithTTL(time.Hour))
+	must(t, err)
+	release(t, acquire(t, locks, "k"))
+	must(t, locks.Close(t.Context()))
+
+	engine := weak.Make(locks)
+	eventually(t, 10*time.Second, "the engine is collected", func() bool {
+		runtime.GC()
+		return engine.Value() == nil
+	})
+	runtime.KeepAlive(backend)
 }

@@ -72,6 +72,16 @@ func isAny(err error, targets ...error) bool {
 	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
+// asBusy returns the *NotAcquiredError in err's chain, or nil.
+func asBusy(err error) *NotAcquiredError {
+	if busy, ok := err.(*NotAcquiredError); ok { // the usual case, without errors.As's allocation
+		return busy
+	}
+	var busy *NotAcquiredError
+	errors.As(err, &busy)
+	return busy
+}
+
 // keyError adds the operation and the key to err.
 func keyError(operation, key string, err error) error {
 	return fmt.Errorf("latchkit: %s %s: %w", operation, driver.Quote(key), err)

@@ -42,7 +42,7 @@ func (l *Lease) Export(secret []byte, ttl time.Duration) (string, error) {
 		return "", fmt.Errorf("%w: no lease to export", ErrNotHeld)
 	}
 
-	if err := l.bind(); err != nil {
+	if err := l.pin(); err != nil {
 		return "", err
 	}
 
@@ -72,9 +72,8 @@ const clockSkew = 5 * time.Second
 // current deadline if that is earlier.
 func ExportOwners(ctx context.Context, secret []byte, ttl time.Duration) (tokens []string) {
 	exported := map[string]bool{}
-	lease, _ := FromContext(ctx)
-	for ; lease != nil; lease = lease.outer {
-		if lease.hold == nil || exported[lease.hold.Key.String()] {
+	for lease := range scopeOf(ctx).leases(anyKey) {
+		if exported[lease.hold.Key.String()] {
 			continue
 		}
 		if token, err := lease.Export(secret, min(ttl, lease.Remaining()+clockSkew)); err == nil {
@@ -154,20 +153,24 @@ type remoteHold struct {
 
 type remoteHoldKey struct{}
 
-// takePart has c ask for a part in the hold of another process on whose behalf it runs, if there is one.
-func (c *caller) takePart() error {
-	first, _ := c.ctx.Value(remoteHoldKey{}).(*remoteHold)
-	for held := first; held != nil; held = held.next {
-		if held.name != c.Key.String() {
+// joinRemoteHold turns the waiter's request into one that joins another process's hold, if the
+// context carries a token for its key.
+func (w *waiter) joinRemoteHold() error {
+	first, _ := w.ctx.Value(remoteHoldKey{}).(*remoteHold)
+	for r := first; r != nil; r = r.next {
+		if r.name != w.Key.String() {
 			continue
 		}
-		if err := c.within(held.kind); err != nil {
+		if err := w.checkNestedMode(r.kind); err != nil {
 			return err
 		}
-		c.Kind, c.Limit, c.Fair, c.Replicas, c.wait = held.kind, 0, false, 0, 0
-		c.Join, c.Fence = held.owner, held.fence
+
+		// The hold exists or it does not, so there is nothing to wait for.
+		w.Kind, w.Limit, w.Fair, w.Replicas, w.wait = r.kind, 0, false, 0, 0
+		w.Join, w.Fence = r.owner, r.fence
 		return nil
 	}
+
 	if first != nil {
 		ownerCounts.foreign.Add(1)
 	}

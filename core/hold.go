@@ -1,7 +1,6 @@
 package core
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"time"
@@ -10,199 +9,227 @@ import (
 	"github.com/latchkit/latchkit/core/internal/schedule"
 )
 
-// hold is what the backend has granted to an owner, with the leases that stand on it: one, and one more for each re-entry.
+// hold is a lock that the backend has granted to one owner. It has one lease, plus one for each
+// reentrant Acquire. It is active until its last lease is released or it is lost. A hand-off keeps
+// it active and replaces its lease.
 type hold struct {
 	driver.Hold
-	line   *line
-	leases []*Lease // not released yet, the oldest first
-	own    Lease    // the first, made with the hold; later ones have memory of their own
-	one    [1]*Lease
+	key   *keyState
+	grant driver.Grant
 
-	grant          driver.Grant  // that it stands on
-	trip           time.Duration // from Since until that was there
-	deadline       time.Time     // when it ends unless it is renewed
-	renew          bool
-	renewing       bool // a renewal is under way
-	bound          bool // it is not handed on: it was extended or exported, or the next fence has to be the store's
-	complete       bool // released, and stays in line until the backend has the answer
-	schedule.Place      // when it is next looked at
+	leases      []*Lease  // the unreleased ones, in no order
+	firstLease  Lease     // allocated with the hold, to save an allocation
+	leaseBuffer [1]*Lease // backs leases, likewise
 
-	trouble error         // why the latest renewal failed; nil when it did not
-	lost    error         // why it has ended before its release; nil when it has not
-	after   *driver.After // what is to become of the key: free, or what one of the leases has asked for
+	grantedAt instant   // when the grant arrived
+	began     time.Time // when the current holder got it; later than grantedAt after a hand-off
+	deadline  time.Time // when it ends unless it is extended
+	renewAt   instant   // when the next renewal is due
 
-	began  time.Time // of the first lease
-	tracer Tracer    // the first lease's; nil: none
-	mark   any       // what the Tracer keeps with it
+	renewalErr error         // why the latest renewal failed, or nil
+	lost       error         // why it ended before its release, or nil
+	after      *driver.After // set if the first lease has completed the key
+	trace      *holdTrace    // nil without a Tracer
+
+	schedule.Place       // the next renewal, or the deadline
+	index          int32 // in key.holds
+	timelyLeases   int32 // unreleased leases that are within their WithMaxHold, or have none
+	renew          bool  // it is renewed automatically
+	renewing       bool  // a renewal is in flight
+	pinned         bool  // it must not be handed off
 }
 
-// free is what becomes of most keys.
-var free = &driver.After{}
+func (h *hold) before(other *hold) bool { return h.deadline.Before(other.deadline) }
+func (h *hold) heapIndex() *int32       { return &h.index }
 
-// deadline is when a hold ends at the latest that was asked for at sent: clocks may differ by 1 % and 2 ms.
-func deadline(sent time.Time, ttl time.Duration) time.Time {
+// activeLocked reports whether the hold is neither released nor lost.
+func (h *hold) activeLocked() bool { return h.lost == nil && len(h.leases) > 0 }
+
+// leaseDeadline returns the local deadline of a lock that was requested at sent. It allows for the
+// backend's clock to run 1 % and 2 ms ahead.
+func leaseDeadline(sent time.Time, ttl time.Duration) time.Time {
 	return sent.Add(ttl - ttl/100 - 2*time.Millisecond)
 }
 
-// hold begins what the backend has granted to c, and returns its lease. mu is locked, as in all that follows.
-func (l *line) hold(c *caller, grant driver.Grant) *Lease {
+// addHoldLocked creates the hold that the backend has granted to w, and returns its lease.
+func (ks *keyState) addHoldLocked(w *waiter, grant driver.Grant) *Lease {
 	now := time.Now()
-	h := &hold{Hold: c.Hold, line: l, grant: grant, trip: now.Sub(c.Since), deadline: deadline(c.Since, c.TTL), renew: c.renew,
-		bound: c.Join != "" || grant.Ahead, after: free}
-	h.Fence = grant.Fence
-	h.leases = h.one[:0]
-	l.holds, l.heard = append(l.holds, h), nil
-	h.plan()
-	lease := h.begin(c, now)
-	if !grant.Open {
-		l.forgotten(h)
+	h := &hold{
+		Hold:      w.Hold,
+		key:       ks,
+		grant:     grant,
+		grantedAt: ks.locks.instantOf(now),
+		deadline:  leaseDeadline(w.Since, w.TTL),
+		renew:     w.renew,
+		pinned:    w.Join != "" || grant.Ahead,
 	}
-	if h.Kind != Exclusive || grant.Open {
-		l.call(2)
+	h.Fence, h.leases = grant.Fence, h.leaseBuffer[:0]
+	h.planRenewalLocked(w.Since)
+	h.rescheduleLocked()
+
+	ks.holds.add(h)
+	if h.Kind == Exclusive {
+		ks.exclusiveHolds++
 	}
+	if ks.holdsByOwner != nil {
+		ks.holdsByOwner[h.Owner] = h
+	}
+
+	lease := h.beginLocked(w, now)
+	ks.loseConflictingLocked(h)
+	h.updateBlockerLocked()
 	return lease
 }
 
-// forgotten ends the holds beside which the backend would not have granted h: it has lost its memory. Answers may overtake each
-// other: if another has a greater fence, it is h that the backend has forgotten.
-func (l *line) forgotten(h *hold) {
-	for i := len(l.holds) - 1; i >= 0; i-- { // one that ends is taken out
-		old := l.holds[i]
-		together := h.Join != "" && (h.Fence == old.Fence || h.Fence == 0) // they share a hold, or nobody can tell
-		if old == h || old.grant.Open || together || h.Kind != Exclusive && old.Kind != Exclusive {
+// loseConflictingLocked ends the local holds that cannot coexist with the new hold h. That the
+// backend granted h proves that it has lost them.
+func (ks *keyState) loseConflictingLocked(h *hold) {
+	// Readers and permits conflict only with an exclusive hold, so they usually skip the scan.
+	if h.grant.Open || len(ks.holds) == 1 || ks.exclusiveHolds == 0 {
+		return
+	}
+
+	for _, other := range slices.Clone(ks.holds) {
+		if other == h || !h.conflictsWith(other) {
 			continue
 		}
-		if h.Fence > 0 && old.Fence > h.Fence {
-			old = h
+
+		// Replies can overtake each other. The hold with the smaller token is the one that is gone.
+		loser := other
+		if h.Fence > 0 && other.Fence > h.Fence {
+			loser = h
 		}
-		old.lose("deleted", fmt.Errorf("%w: the backend has granted %s anew", ErrLost, driver.Quote(l.key.Name)))
+		loser.loseLocked(driver.ReasonDeleted,
+			fmt.Errorf("%w: the backend has granted %s again", ErrLost, driver.Quote(ks.key.Name)))
 	}
 }
 
-// begin has c's lease be the first of the hold.
-func (h *hold) begin(c *caller, now time.Time) *Lease {
-	h.began, h.tracer, h.mark = now, c.tracer, nil
-	h.line.locks.held++
-	if h.tracer != nil {
-		h.tracer.HoldStart(h.start())
+// conflictsWith reports whether the backend could not have granted h while other existed.
+func (h *hold) conflictsWith(other *hold) bool {
+	switch {
+	case other.grant.Open:
+		return false
+	case h.Join != "" && (h.Fence == other.Fence || h.Fence == 0):
+		// Both belong to the same exported hold, or without tokens there is no way to tell.
+		return false
+	default:
+		return h.Kind == Exclusive || other.Kind == Exclusive
 	}
-	return h.lease(c)
 }
 
-// lease adds a lease for c.
-func (h *hold) lease(c *caller) *Lease {
-	lease := &h.own
+// updateBlockerLocked records whether the hold excludes all other callers of this process.
+func (h *hold) updateBlockerLocked() {
+	exclusive := h.Kind == Exclusive && h.Join == "" && !h.grant.Open
+	if exclusive && h.activeLocked() {
+		h.key.blocker = h
+	} else if h.key.blocker == h {
+		h.key.blocker = nil
+	}
+}
+
+// beginLocked makes w the holder, after a grant or a hand-off, and returns its lease.
+func (h *hold) beginLocked(w *waiter, now time.Time) *Lease {
+	h.began = now
+	h.key.locks.activeHolds++
+	h.traceBeginLocked(w)
+	return h.addLeaseLocked(w)
+}
+
+// addLeaseLocked adds a lease for w.
+func (h *hold) addLeaseLocked(w *waiter) *Lease {
+	lease := &h.firstLease
 	if lease.locks != nil {
 		lease = new(Lease)
 	}
-	*lease = Lease{locks: c.locks, hold: h, fence: h.Fence, parent: c.ctx, outer: c.outer}
+	*lease = Lease{
+		locks:     w.locks,
+		hold:      h,
+		fence:     h.Fence,
+		parent:    w.ctx,
+		scope:     scope{lease: lease, outer: w.outer},
+		index:     int32(len(h.leases)),
+		reentrant: len(h.leases) > 0,
+	}
 	h.leases = append(h.leases, lease)
-	if c.maxHold > 0 {
-		first := len(h.leases) == 1
-		lease.maxHold = time.AfterFunc(c.maxHold, func() { lease.overdue(first) })
+	h.timelyLeases++
+
+	if w.maxHold > 0 {
+		lease.maxHold = time.AfterFunc(w.maxHold, lease.onMaxHold)
 	}
 	return lease
 }
 
-// handOn gives the hold to the first in line instead of back to the backend, if it is young and that one asked for the same. ctx is the
-// Release's.
-func (h *hold) handOn(ctx context.Context) bool {
-	l := h.line
-	next, now := l.first(), time.Now()
-	age := now.Sub(h.Since) - h.trip
-	if next == nil || next.asks || l.locks.closed || h.bound || h.after.Keep > 0 || age > handOn || !now.Before(h.deadline) {
-		return false
+// removeLeaseLocked removes a released lease.
+func (h *hold) removeLeaseLocked(lease *Lease) {
+	last := len(h.leases) - 1
+	moved := h.leases[last]
+	h.leases[lease.index], moved.index = moved, lease.index
+	h.leases[last] = nil
+	h.leases = h.leases[:last]
+
+	if !lease.overdue {
+		h.timelyLeases--
 	}
-	asked := next.Hold
-	asked.Key, asked.Owner, asked.Since, asked.Turn, asked.Fence = h.Key, h.Owner, h.Since, h.Turn, h.Fence
-	if asked != h.Hold || h.Kind != Exclusive || h.Fair {
-		return false
-	}
-	if h.Fence > 0 {
-		// At most one fence for each µs since the grant, so that the server's clock stays ahead of them.
-		if h.Fence-h.grant.Fence >= age.Microseconds() {
-			return false
-		}
-		h.Fence++
-	}
-	l.leave(next)
-	if h.Turn == "" {
-		h.Turn = next.Turn // the release takes it out of the backend's line
-	} else if next.Turn != "" {
-		l.cleanUp(&cleanup{hold: next.Hold})
-	}
-	if h.renew != next.renew {
-		h.renew = next.renew
-		h.plan()
-	}
-	h.end(ErrReleased, "")
-	h.tellRelease(ctx, true, nil)
-	next.story.HandOff = true
-	next.wake <- verdict{lease: h.begin(next, now)}
-	return true
 }
 
-// over tells whether the hold has ended.
-func (h *hold) over() bool { return h.lost != nil || len(h.leases) == 0 }
+// expireLocked ends a hold whose deadline has passed.
+func (h *hold) expireLocked() {
+	cause := h.renewalErr
+	if cause == nil && h.renewing {
+		cause = errNoReply
+	}
 
-// expire ends a hold whose deadline has passed.
-func (h *hold) expire() {
-	if h.renewing && h.trouble == nil {
-		h.trouble = errSilent
+	key := driver.Quote(h.Key.Name)
+	if cause != nil {
+		h.loseLocked(driver.ReasonUnavailable, fmt.Errorf("%w: %s could not be renewed in time: %w", ErrLost, key, cause))
+	} else {
+		h.loseLocked(driver.ReasonExpired, fmt.Errorf("%w: %s expired", ErrLost, key))
 	}
-	if h.trouble != nil {
-		h.lose("unavailable", fmt.Errorf("%w: %s could not be renewed in time: %w", ErrLost, driver.Quote(h.Key.Name), h.trouble))
-		return
-	}
-	h.lose("expired", fmt.Errorf("%w: %s expired", ErrLost, driver.Quote(h.Key.Name)))
 }
 
-// lose is the one way in which a hold ends that was not released.
-func (h *hold) lose(reason string, why error) {
-	if h.over() {
+// loseLocked ends an active hold without a release. The leases' contexts are canceled before any
+// waiter is woken, so the next local holder never overlaps with a live context.
+func (h *hold) loseLocked(reason string, cause error) {
+	if !h.activeLocked() {
 		return
 	}
-	h.line.locks.lostOne(h, reason)
-	h.lost = why
+	ks := h.key
+
+	h.lost = cause
 	for _, lease := range h.leases {
-		lease.end(why)
+		lease.cancelLocked(cause)
+		if lease.awaited {
+			ks.locks.lostInUse++
+		}
 	}
-	h.end(why, reason)
-	h.remove()
-	h.line.call(1)
-	h.line.cleanUp(&cleanup{hold: h.Hold, unsure: h.grant.Repeated}) // a renewal may be on its way, and keep the key for a TTL
+	h.detachLocked()
+	h.endLocked(cause, reason)
+
+	ks.wakeFirstLocked()
+	ks.rollBackLocked(h.Hold, h.grant.Repeated) // a renewal in flight may keep the key for another TTL
 }
 
-// forget has this process not remember any more that the work is done, which the backend may not know yet.
-func (h *hold) forget() {
-	if h.complete {
-		h.deadline = time.Now()
+// detachLocked removes a hold that is no longer active from its key and from the schedule.
+func (h *hold) detachLocked() {
+	ks := h.key
+	ks.locks.schedule.Remove(h)
+	ks.holds.remove(h)
+	delete(ks.holdsByOwner, h.Owner)
+	if h.Kind == Exclusive {
+		ks.exclusiveHolds--
 	}
+	h.updateBlockerLocked()
 }
 
-// end closes the books on a hold: it was released, handed on, or lost.
-func (h *hold) end(cause error, reason string) {
-	locks := h.line.locks
-	h.tellEnd(cause, reason)
-	locks.held--
-	locks.ended.Broadcast()
-}
-
-// remove takes the hold out of its line and the schedule.
-func (h *hold) remove() {
-	l := h.line
-	l.left = time.Now().UnixNano()
-	l.locks.schedule.Remove(h)
-	if i := slices.Index(l.holds, h); i >= 0 {
-		l.holds = slices.Delete(l.holds, i, i+1)
+// endLocked reports that the current holder's time is over: by a release or a hand-off if
+// lossReason is empty, and otherwise by a loss. The Tracer, the log and Losses all learn it here.
+func (h *hold) endLocked(cause error, lossReason string) {
+	locks := h.key.locks
+	h.traceEndLocked(cause, lossReason)
+	if lossReason != "" {
+		locks.recordLossLocked(h, lossReason)
 	}
-}
 
-// refusal is what those are told whom the hold keeps out.
-func (h *hold) refusal() *NotAcquiredError {
-	busy := &NotAcquiredError{Key: h.Key.Name, Fingerprint: h.Fingerprint, Note: h.Note, RetryAfter: max(0, time.Until(h.deadline))}
-	if h.complete {
-		busy.Completed, busy.Result = true, h.after.Result // Acquire copies it: it may be large, and mu is locked
-	}
-	return busy
+	locks.activeHolds--
+	locks.changed.Broadcast()
 }

@@ -17,7 +17,7 @@ func TestImportsPointDown(t *testing.T) {
 	}
 	allowed := map[string][]string{
 		".":      {module + "core/driver", module + "core/internal/", module + "internal/jsonvalue", module + "internal/plain", module + "internal/usercode", module + "internal/stack", "github.com/redis/go-redis/v9"},
-		"driver": {},
+		"driver": {module + "internal/plain"},
 	}
 	for _, store := range stores {
 		if store != "internal/sim" { // which tests all of them together

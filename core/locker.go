@@ -38,24 +38,36 @@ func Do(ctx context.Context, l Locker, key string, fn func(ctx context.Context) 
 
 // runAndRelease runs fn under the lease and then releases the lease, unless fn already did.
 func (l *Lease) runAndRelease(ctx context.Context, fn func(ctx context.Context) error) (err error) {
-	if l == nil {
+	if l == nil || l.hold == nil {
 		return fn(ctx) // no lock is needed
 	}
+
 	defer func() {
-		if rerr := l.Release(ctx); errors.Is(rerr, ErrLost) {
-			err = errors.Join(err, rerr)
+		if releaseErr := l.Release(ctx); errors.Is(releaseErr, ErrLost) {
+			err = errors.Join(err, releaseErr)
 		}
 	}()
-	return fn(l.Context())
+	return fn(l.beginWork())
 }
 
-// FromContext returns the innermost lease under which ctx runs, held or not: one whose Context is an ancestor of ctx.
+// beginWork returns the lease's context for a function that Close must wait for.
+func (l *Lease) beginWork() context.Context {
+	l.locks.mu.Lock()
+	defer l.locks.unlock()
+	l.markAwaitedLocked()
+	return l.contextLocked()
+}
+
+// FromContext returns the innermost lease whose context is ctx or an ancestor of it. The lease may
+// have ended.
 func FromContext(ctx context.Context) (*Lease, bool) {
-	lease, ok := ctx.Value(leaseKey{}).(*Lease)
-	return lease, ok
+	for s := scopeOf(ctx); s != nil; s = s.outer {
+		if s.lease != nil {
+			return s.lease, true
+		}
+	}
+	return nil, false
 }
-
-type leaseKey struct{}
 
 var defaultLocker atomic.Pointer[Locker]
 

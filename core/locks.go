@@ -1,264 +1,186 @@
 package core
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/core/internal/schedule"
+	"github.com/latchkit/latchkit/internal/usercode"
 )
 
-// Locks is the lock engine over a Backend. All methods may be called concurrently. Make one per process and backend, and Close it
-// at the end.
+// A guide to the engine's files:
 //
-// An Acquire is a caller (acquire.go). It meets the others of its process in the line of its key (line.go). What the backend has
-// granted is a hold (hold.go), renewed by one schedule for all (renewal.go), with one or more leases (lease.go). What a caller or
-// a hold leaves behind in the backend is cleared away by cleanups (cleanup.go).
-type Locks struct {
-	backend      driver.Backend
-	closeBackend func() error // does so once: a backend may count the engines over it
-	settings     settings
-	closing      chan struct{} // closed when Close begins
-	callers      sync.Pool     // those who have gone, with their channels: new ones take a third of the time of a lock that is handed on
+//   - Each Acquire is a waiter (acquire.go). It joins the state of its key (keystate.go), and sleeps
+//     in that key's wait queue (queue.go) until it is woken (wake.go) to call the backend.
+//   - reply.go acts on the backend's reply. refusal.go decides between busy and unavailable.
+//   - A granted lock is a hold (hold.go) with one or more leases (lease.go, reenter.go). It is renewed
+//     (renewal.go) until it is released (release.go), handed off (handoff.go) or lost.
+//   - Backend calls that no caller waits for are cleanups (cleanup.go): they roll back an attempt
+//     (rollback.go) or store a result (completion.go).
 
-	// mu guards what follows, and all that lines, holds, callers and leases hold. Nothing slow is done under it: that is left to
-	// later, which runs once it is free.
+// Locks is the lock engine for a [Backend]. It is safe for concurrent use. Create one per process
+// and backend, and call [Locks.Close] at shutdown.
+type Locks struct {
+	backend      driver.Backend // call it through the methods in backend_calls.go
+	backendName  string
+	closeBackend func() error // runs once, because a backend may count its engines
+	settings     settings
+	guard        usercode.Guard
+	epoch        time.Time     // the origin of all instants
+	closing      chan struct{} // closed when Close begins
+	waiterPool   sync.Pool     // saves about a third of the time of a hand-off
+
+	// mu guards the fields below and all key states, holds, leases, waiters and cleanups. Methods
+	// whose names end in Locked require it. Release it with unlock, which runs the deferred work.
+	// Neither the backend nor user code is called while it is held.
 	mu       sync.Mutex
-	pending  []func() // what is left to later
-	lines    map[driver.Key]*line
-	schedule *schedule.Schedule[item]
-	cleanups map[*cleanup]bool
-	losses   []LostLease // the oldest first
-	recent   int         // losses in the second that began with the first of them
-	breakers map[string]Breaker
-	held     int // holds that were not released yet
-	keeping  int // cleanups that are to tell the backend of completed work
-	closed   bool
-	lastTry  bool      // Close waits no longer: what is left is tried once more
-	ended    sync.Cond // tells those who wait for it that a hold, a cleanup or a line has ended
+	changed  sync.Cond // signals Close that something it waits for has ended
+	state    engineState
+	keys     map[driver.Key]*keyState
+	maxKeys  int // the largest size of keys since it was created
+	schedule *schedule.Schedule[scheduled]
+
+	// The work deferred by the current critical section. Both are empty while mu is free.
+	actions   []func()
+	callbacks []callback
+
+	// The counts that Close waits for.
+	activeHolds      int // holds that are not yet released or lost
+	lostInUse        int // awaited leases that are lost but not yet released
+	completions      int // completions that are being retried
+	rollbacks        int // rollbacks that are not finished
+	runningCallbacks int // goroutines that are in a Tracer or the logger
+
+	backendEvents eventQueue
+	breakers      map[string]Breaker
+	losses        []LostLease // oldest first
+	recentLosses  int         // losses in the current log interval
 }
 
-// New returns an engine over b. opts are the defaults of every Acquire. It contacts nothing, but for the nodes of a RedLock, and
-// succeeds while Redis is down; a Backend that was built from unusable parts fails here.
+type engineState uint8
+
+const (
+	engineOpen     engineState = iota
+	engineDraining             // Close is waiting for leases and completions
+	engineClosed               // Close has stopped waiting; cleanups get one last try
+)
+
+// New returns an engine that stores its locks in b. opts are the defaults for every Acquire.
 //
-// Errors: ErrInvalidOption, which names the option and what is allowed.
+// New succeeds while Redis is down. It contacts no server, except for the nodes of a [RedLock]. It
+// returns [ErrInvalidOption] if an option or the backend's configuration is invalid.
 func New(b Backend, opts ...Option) (*Locks, error) {
 	if b == nil {
-		return nil, fmt.Errorf("%w: New(nil): allowed is a Backend", ErrInvalidOption)
+		return nil, driver.Invalid("New", "nil", "a Backend")
 	}
-	s, err := defaults().with(opts)
-	if err != nil {
+	s := defaults()
+	if err := s.apply(opts); err != nil {
 		return nil, err
 	}
-	if c, ok := b.(driver.Checker); ok {
-		if err := c.Check(); err != nil {
+	if checker, ok := b.(driver.Checker); ok {
+		if err := checker.Check(); err != nil {
 			return nil, err
 		}
 	}
 	if s.logger == nil {
 		s.logger = slog.Default()
 	}
-	locks := &Locks{backend: b, settings: s, lines: map[driver.Key]*line{}, cleanups: map[*cleanup]bool{},
-		breakers: map[string]Breaker{}}
-	locks.closeBackend = sync.OnceValue(b.Close)
-	locks.closing = make(chan struct{})
-	locks.settings.closing = locks.closing
-	locks.ended.L = &locks.mu
-	locks.callers.New = func() any { return &caller{wake: make(chan verdict, 1)} }
-	locks.schedule = schedule.New[item](time.Now, locks.ring)
-	if r, ok := b.(driver.Reporter); ok {
-		r.Report(locks.reported)
+
+	locks := &Locks{
+		backend:     b,
+		backendName: b.Name(),
+		settings:    s,
+		guard:       usercode.Guard{Logger: s.logger},
+		epoch:       time.Now(),
+		closing:     make(chan struct{}),
+		keys:        map[driver.Key]*keyState{},
+		breakers:    map[string]Breaker{},
 	}
+	locks.settings.closing = locks.closing
+	locks.changed.L = &locks.mu
+	locks.waiterPool.New = func() any { return &waiter{wakeup: make(chan transition, 1)} }
+	locks.schedule = schedule.New[scheduled](time.Now, locks.runDue)
+
+	unsubscribe := locks.subscribe()
+	locks.closeBackend = sync.OnceValue(func() error {
+		unsubscribe()
+		return b.Close()
+	})
 	return locks, nil
 }
 
-// later runs fn once mu is free. mu is locked.
-func (locks *Locks) later(fn func()) { locks.pending = append(locks.pending, fn) }
+// instant is a time on the engine's monotonic clock, in a third of the space of a time.Time. The
+// zero instant is earlier than any real one.
+type instant time.Duration
 
-// unlock unlocks mu, and does what was left to later.
+func (locks *Locks) instantOf(t time.Time) instant { return instant(t.Sub(locks.epoch) + 1) }
+func (locks *Locks) now() instant                  { return instant(time.Since(locks.epoch) + 1) }
+func (locks *Locks) timeOf(i instant) time.Time    { return locks.epoch.Add(time.Duration(i - 1)) }
+
+// scheduled is anything that has a timer: a hold, a waiter, a key's next poll or a cleanup.
+type scheduled interface {
+	schedule.Item
+	onDueLocked()
+}
+
+// runDue is called by the schedule's timer.
+func (locks *Locks) runDue() {
+	locks.mu.Lock()
+	defer locks.unlock()
+	for item, ok := locks.schedule.Next(); ok; item, ok = locks.schedule.Next() {
+		item.onDueLocked()
+	}
+}
+
+// callback is a deferred call of a Tracer or the logger.
+type callback struct {
+	name string
+	fn   func()
+}
+
+// afterUnlock defers an action of the engine until mu is released. The action must not block or run
+// user code. mu must be held.
+func (locks *Locks) afterUnlock(action func()) { locks.actions = append(locks.actions, action) }
+
+// notifyLocked defers a call of user code until mu is released.
+func (locks *Locks) notifyLocked(name string, fn func()) {
+	locks.callbacks = append(locks.callbacks, callback{name, fn})
+}
+
+// unlock releases mu and runs the deferred work. Each callback gets its own goroutine, because the
+// current one may be the timer's, the backend's, or that of an unrelated caller.
 func (locks *Locks) unlock() {
-	left := locks.pending
-	locks.pending = nil
+	locks.runningCallbacks += len(locks.callbacks)
+	for _, c := range locks.unlockAndAct() {
+		go func() {
+			locks.guard.Call(c.name, c.fn)
+			locks.mu.Lock()
+			defer locks.unlock()
+			locks.runningCallbacks--
+			locks.changed.Broadcast()
+		}()
+	}
+}
+
+// unlockAndNotify is unlock for a goroutine that nothing else depends on. It runs the callbacks
+// itself and in order, so that a call's own events are delivered before the call returns.
+func (locks *Locks) unlockAndNotify() {
+	for _, c := range locks.unlockAndAct() {
+		locks.guard.Call(c.name, c.fn)
+	}
+}
+
+// unlockAndAct releases mu, runs the deferred actions and returns the deferred callbacks. The
+// actions come first so that user code cannot delay a renewal.
+func (locks *Locks) unlockAndAct() []callback {
+	actions, callbacks := locks.actions, locks.callbacks
+	locks.actions, locks.callbacks = nil, nil
 	locks.mu.Unlock()
-	for _, fn := range left {
-		fn()
-	}
-}
 
-// Close ends the engine: new Acquires and those that wait say ErrClosed, and the contexts of all leases end with that
-// cause. It then waits until every lease is released, and the backend knows of all work that was completed. When ctx
-// ends first it frees what is left, in at most 3 s more, and returns ctx's error; those leases are lost. So give it a time:
-// the backend may be away. The client given to the Backend stays open. Close may be called more than once.
-func (locks *Locks) Close(ctx context.Context) error {
-	locks.mu.Lock()
-	if !locks.closed {
-		locks.closed = true
-		close(locks.closing)
+	for _, action := range actions {
+		action()
 	}
-	for _, l := range locks.lines {
-		l.dismiss(func(*caller) error { return ErrClosed })
-	}
-	for _, h := range locks.holds() {
-		for _, lease := range h.leases {
-			lease.end(ErrClosed)
-		}
-	}
-	locks.unlock()
-
-	locks.waitFor(ctx, func() bool { return locks.held+locks.keeping == 0 })
-	locks.lastTry = true
-	left := locks.held + locks.keeping
-	for _, h := range locks.holds() {
-		h.lose("closed", fmt.Errorf("%w: freed by Close: %w", ErrLost, ErrClosed))
-	}
-	for c := range locks.cleanups {
-		if _, waits := locks.schedule.When(c); waits { // each tries once more
-			locks.schedule.Set(c, time.Now())
-		}
-	}
-	locks.unlock()
-	last, cancel := context.WithTimeout(context.Background(), driver.TripLimit)
-	defer cancel()
-	// Then nothing is on its way to the backend any more.
-	locks.waitFor(last, func() bool { return len(locks.cleanups)+len(locks.lines) == 0 })
-	locks.unlock()
-
-	err := locks.closeBackend()
-	if left > 0 {
-		err = errors.Join(fmt.Errorf("latchkit: close: %d locks were held still, or the backend does not know that their work is done: %w", left, ctx.Err()), err)
-	}
-	return err
-}
-
-// waitFor locks mu when what locks.ended tells of has made done true, or when ctx ends.
-func (locks *Locks) waitFor(ctx context.Context, done func() bool) {
-	stop := context.AfterFunc(ctx, func() {
-		locks.mu.Lock()
-		defer locks.unlock()
-		locks.ended.Broadcast()
-	})
-	defer stop()
-	locks.mu.Lock()
-	for !done() && ctx.Err() == nil {
-		locks.ended.Wait()
-	}
-}
-
-// holds returns all that is held. mu is locked.
-func (locks *Locks) holds() (all []*hold) {
-	for _, l := range locks.lines {
-		for _, h := range l.holds {
-			if !h.over() {
-				all = append(all, h)
-			}
-		}
-	}
-	return all
-}
-
-// Inspect tells who holds key, as the backend knows it now: one trip, of 2 s at most. It takes nothing and changes nothing.
-//
-// Errors: ErrUnavailable, ErrDenied, ErrConflict when what stands there is no lock, ErrInvalidKey, and ErrInvalidOption
-// for a Backend that cannot tell.
-func (locks *Locks) Inspect(ctx context.Context, key string) (Info, error) {
-	name, inspector, err := locks.inspector(key)
-	if err != nil {
-		return Info{Key: key}, err
-	}
-	info, err := await(ctx, func(ctx context.Context) (Info, error) { return inspector.Inspect(ctx, name) })
-	info.Key, info.Backend = key, locks.backend.Name()
-	if err != nil {
-		return info, fmt.Errorf("latchkit: inspect %s: %w", driver.Quote(key), err)
-	}
-	locks.mu.Lock()
-	defer locks.unlock()
-	if l := locks.lines[name]; l != nil {
-		for i := range info.Holders {
-			l.recognize(&info.Holders[i])
-		}
-	}
-	return info, nil
-}
-
-// recognize adds to h what only this process knows, if it is one of its holds.
-func (l *line) recognize(h *Holder) {
-	for _, ours := range l.holds {
-		if !ours.over() && ours.Label == h.Label && ours.Note == h.Note && ours.Since.UnixMilli() == h.Since.UnixMilli() {
-			h.Here, h.Fence, h.Count, h.Since = true, ours.Fence, len(ours.leases), ours.began
-		}
-	}
-}
-
-// ForceRelease takes key away from whoever holds it; for an operator. The holder's lease is lost: at once when it is
-// held here, else with its next renewal (or its end, when it is not renewed), until which it goes on working. A cooldown
-// ends as well. A key that nobody holds is no error; errors are those of Inspect.
-func (locks *Locks) ForceRelease(ctx context.Context, key string) error {
-	name, inspector, err := locks.inspector(key)
-	if err != nil {
-		return err
-	}
-	_, err = await(ctx, func(ctx context.Context) (struct{}, error) {
-		err := inspector.ForceRelease(ctx, name)
-		if err == nil {
-			locks.checkAfterForce(name)
-		}
-		return struct{}{}, err
-	})
-	if err != nil {
-		return fmt.Errorf("latchkit: force release %s: %w", driver.Quote(key), err)
-	}
-	return nil
-}
-
-// checkAfterForce has the holds of this process find out now whether their key was taken away. To ask the backend is the one way
-// that is right also for a hold that has just begun.
-func (locks *Locks) checkAfterForce(name driver.Key) {
-	locks.mu.Lock()
-	defer locks.unlock()
-	if l := locks.lines[name]; l != nil {
-		l.forced++
-		for _, h := range l.holds {
-			h.forget()
-			locks.later(func() { locks.checkForced(h) })
-		}
-	}
-}
-
-func (locks *Locks) checkForced(h *hold) {
-	// What it finds is told to the hold. A RedLock gives its nodes time by the TTL, so that is the hold's own.
-	_ = locks.extend(context.Background(), h, h.TTL, "forced")
-}
-
-func (locks *Locks) inspector(key string) (driver.Key, driver.Inspector, error) {
-	name := driver.Key{Prefix: locks.settings.Key.Prefix, Name: key}
-	if key == "" {
-		return name, nil, fmt.Errorf("%w: %q: allowed is any string of at least 1 byte", ErrInvalidKey, key)
-	}
-	inspector, ok := locks.backend.(driver.Inspector)
-	if !ok {
-		return name, nil, fmt.Errorf("%w: the backend %q cannot inspect", ErrInvalidOption, locks.backend.Name())
-	}
-	return name, inspector, nil
-}
-
-// await runs fn, with a context that does not end, and returns ctx's error when that ends first: fn then goes on by itself.
-func await[T any](ctx context.Context, fn func(ctx context.Context) (T, error)) (T, error) {
-	var value T
-	var err error
-	answered := make(chan struct{})
-	go func() {
-		value, err = fn(context.WithoutCancel(ctx))
-		close(answered)
-	}()
-	select {
-	case <-answered:
-		return value, err
-	case <-ctx.Done():
-		var none T
-		return none, ctx.Err()
-	}
+	return callbacks
 }

@@ -5,50 +5,81 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/plain"
 )
 
-// linesPerSecond bounds how many losses are logged: when Redis dies, a thousand may come at once. The first of a second have a line
-// each, and one more line tells how many followed.
-const linesPerSecond = 5
+const (
+	// maxLossLinesPerSecond limits the log, because a thousand leases may be lost at once when Redis
+	// dies. One more line gives the number of the rest.
+	maxLossLinesPerSecond = 5
 
-// nextSteps says for each reason what to look at.
-var nextSteps = map[string]string{
-	"expired":     "nobody renewed it in time: the process stood still (CPU limit, paused machine), WithMaxHold had ended it, or the work took longer than the TTL under WithoutRenewal",
-	"unavailable": "Redis could not be reached until the TTL was over: see its log and the network, or choose a TTL longer than a failover",
-	"deleted":     "the key was gone from Redis: lockctl force or DEL by a person, a restart or failover without it, or eviction (maxmemory-policy)",
-	"taken":       "another process has the key now: lockctl show names it. Look for work that was done twice",
-	"denied":      "the server refused to free the key, which stays locked until its TTL is over: see the rights in docs/redis.md, or the password",
-	"forced":      "ForceRelease was called in this process",
-	"closed":      "the work did not end in the time that Close was given; its context had ended before",
+	maxLoggedKey = 512 // bytes
+)
+
+// lossAdvice says what to check for each loss reason.
+var lossAdvice = map[string]string{
+	driver.ReasonExpired: "it was not renewed in time: the process was paused (CPU limit, suspended machine), " +
+		"WithMaxHold stopped the renewal, or the work outlasted the TTL under WithoutRenewal",
+	driver.ReasonUnavailable: "Redis was unreachable until the TTL ended: " +
+		"check its log and the network, or choose a TTL longer than a failover",
+	driver.ReasonDeleted: "the key disappeared from Redis: " +
+		"check for lockctl force or DEL, a restart or failover, or eviction (maxmemory-policy)",
+	driver.ReasonTaken: "another process holds the key: " +
+		"find it with lockctl show, and check for work that was done twice",
+	driver.ReasonDenied: "the server denied the release, so the key stays locked until its TTL ends: " +
+		"check the password and the permissions in docs/redis.md",
+	driver.ReasonForced: "ForceRelease was called in this process",
+	driver.ReasonClosed: "the work did not finish before the deadline of Close, although its context was canceled",
 }
 
-// logLoss logs a loss, or leaves it to the line that tells how many there were. mu is locked.
-func (locks *Locks) logLoss(lost LostLease) {
-	if locks.recent++; locks.recent == 1 {
-		time.AfterFunc(time.Second, locks.logRest)
+func (locks *Locks) logLossLocked(lost LostLease) {
+	locks.recentLosses++
+	if locks.recentLosses == 1 {
+		time.AfterFunc(time.Second, locks.endLogInterval)
 	}
-	if locks.recent > linesPerSecond {
+	if locks.recentLosses > maxLossLinesPerSecond {
 		return
 	}
-	attributes := []slog.Attr{slog.String("key", plain.Text(lost.Key, 100)), slog.String("reason", lost.Reason), slog.String("next", nextSteps[lost.Reason]),
-		slog.Duration("held", lost.Age()), slog.String("label", lost.Label), slog.String("backend", locks.backend.Name())}
-	if lost.Note != "" {
-		attributes = append(attributes, slog.String("request", plain.Request(lost.Note)))
+
+	attrs := []slog.Attr{
+		keyAttr(lost.Key),
+		slog.String("reason", lost.Reason),
+		slog.String("next", lossAdvice[lost.Reason]),
+		slog.Duration("held", lost.Age()),
+		slog.String("label", lost.Label),
+		slog.String("backend", locks.backendName),
 	}
-	locks.later(func() {
-		locks.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, "latchkit: lease lost", attributes...)
+	if lost.Note != "" {
+		attrs = append(attrs, slog.String("request", plain.Request(lost.Note)))
+	}
+	locks.warnLocked("latchkit: lease lost", attrs...)
+}
+
+// endLogInterval logs the number of losses in the past second that did not get their own line.
+func (locks *Locks) endLogInterval() {
+	locks.mu.Lock()
+	defer locks.unlockAndNotify()
+	suppressed := locks.recentLosses - maxLossLinesPerSecond
+	locks.recentLosses = 0
+
+	if suppressed > 0 {
+		locks.warnLocked("latchkit: more leases lost", slog.Int("count", suppressed),
+			slog.String("next", "see the preceding lines; Locks.Losses and httplock.DebugHandler list the last 100"))
+	}
+}
+
+func (locks *Locks) logResultDroppedLocked(key string, size int) {
+	locks.warnLocked("latchkit: key completed without its result", keyAttr(key), slog.Int("bytes", size),
+		slog.String("next", "the server rejects values of this size: store less, or raise proto-max-bulk-len"))
+}
+
+func (locks *Locks) warnLocked(message string, attrs ...slog.Attr) {
+	locks.notifyLocked("logger", func() {
+		locks.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, message, attrs...)
 	})
 }
 
-// logRest ends a second in which losses were logged.
-func (locks *Locks) logRest() {
-	locks.mu.Lock()
-	rest := locks.recent - linesPerSecond
-	locks.recent = 0
-	locks.unlock()
-	if rest <= 0 {
-		return
-	}
-	locks.settings.logger.Warn("latchkit: more leases lost", "count", rest, "next", "see the lines before; Locks.Losses and the page of httplock.DebugHandler have the last 100")
+func keyAttr(key string) slog.Attr {
+	return slog.String("key", plain.KeyData(plain.Shorten(key, maxLoggedKey)))
 }

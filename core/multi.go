@@ -11,53 +11,99 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// MultiLease is the right to work on several keys at once. All methods may be called concurrently, and on a nil
-// MultiLease.
+// MultiLease is the right to work on several keys at once. It is safe for concurrent use, and all
+// methods may be called on a nil MultiLease.
 type MultiLease struct {
-	leases []*Lease
 	ctx    context.Context
-	cancel context.CancelCauseFunc
+	cancel context.CancelCauseFunc // cancels the parent of all the leases' contexts
+
+	// mu guards the leases, which reentrancy reads through the context while AcquireAll adds to them.
+	// It may be taken while Locks.mu is held.
+	mu     sync.Mutex
+	leases []*Lease
+	byKey  map[string][]*Lease // a wrapping Locker may map several keys to one
 }
 
-// AcquireAll takes a lease on every key, or on none. keys are sorted and taken one after the other, so that callers who name them
-// in different orders never wait for each other in a circle; each is taken once however often it is named. No keys at all are an
-// ErrInvalidKey. The wait is for all keys together. opts are those of each key.
+// AcquireAll takes a lease on every key, or on none. It sorts the keys, drops duplicates and takes
+// them one by one, so callers that list them in different orders cannot deadlock. opts apply to
+// each key, except that [WithWait] limits the total wait.
 //
-// Errors are those of Acquire, with the key at fault in a *NotAcquiredError. What was taken by then is released, also
-// when ctx has ended; a release that fails is the engine's to repeat.
+// The errors are those of [Locks.Acquire]; a [*NotAcquiredError] names the key that was busy. If an
+// earlier lease ends while a later key is awaited, the error is that lease's [ErrLost] or
+// [ErrMaxHold]. An empty list is [ErrInvalidKey]. After an error the leases already taken are
+// released, even if ctx has ended.
 func AcquireAll(ctx context.Context, l Locker, keys []string, opts ...Option) (*MultiLease, error) {
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%w: AcquireAll of no keys: allowed is one or more", ErrInvalidKey)
+		return nil, fmt.Errorf("%w: AcquireAll needs at least one key", ErrInvalidKey)
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	m := &MultiLease{ctx: ctx, cancel: cancel}
-	opts = append(slices.Clip(opts), waitUntil(time.Now()))
+	opts = append(slices.Clip(opts), waitSince(time.Now()))
+
+	// All leases are children of one context, through which each finds the others. Nesting them
+	// instead would make every context lookup as slow as the list of keys is long.
+	m := &MultiLease{byKey: make(map[string][]*Lease, len(keys))}
+	groupCtx, cancel := context.WithCancelCause(context.WithValue(ctx, scopeKey{}, &scope{group: m, outer: scopeOf(ctx)}))
+	m.ctx, m.cancel = groupCtx, cancel
+
+	var innermost *Lease
 	for _, key := range keys {
-		// Each lease's context is a child of the one before: so the last ends with any of them.
-		lease, err := orNoLocker(l).Acquire(m.ctx, key, opts...)
+		lease, err := orNoLocker(l).Acquire(groupCtx, key, opts...)
 		if err != nil {
-			if cause := context.Cause(m.ctx); errors.Is(cause, ErrLost) {
-				err = fmt.Errorf("latchkit: acquire %s: an earlier one of its keys was lost: %w", driver.Quote(key), cause)
+			// Acquire saw only a canceled context, which would hide the real cause.
+			if cause := context.Cause(groupCtx); isAny(cause, ErrLost, ErrMaxHold, ErrClosed) {
+				err = fmt.Errorf("latchkit: acquire %s: an earlier lease has ended: %w", driver.Quote(key), cause)
 			}
-			_ = m.Release(ctx) // the engine repeats what fails
+			_ = m.Release(ctx) // the engine retries a failed release
 			return nil, err
 		}
-		m.leases = append(m.leases, lease)
-		if lease != nil {
-			m.ctx = lease.Context()
+
+		m.add(lease)
+		if lease != nil && lease.hold != nil {
+			lease.cancelOnEnd(cancel)
+			innermost = lease
 		}
 	}
-	context.AfterFunc(m.ctx, func() { cancel(context.Cause(m.ctx)) }) // and all of them with the last
+
+	if innermost != nil {
+		m.ctx = innermost.Context()
+	}
 	return m, nil
 }
 
-// waitUntil turns the wait of each Acquire into what is left of it, counted from began.
-func waitUntil(began time.Time) Option {
+// waitSince returns an Option that deducts the time since began from the wait.
+func waitSince(began time.Time) Option {
 	return func(s *settings) {
 		if s.wait > 0 && s.wait != Forever {
 			s.wait = max(0, s.wait-time.Since(began))
 		}
+	}
+}
+
+func (m *MultiLease) add(lease *Lease) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.leases = append(m.leases, lease)
+	m.byKey[lease.Key()] = append(m.byKey[lease.Key()], lease)
+}
+
+// leasesOn returns the leases on key, or all of them for anyKey. The caller must not change them.
+func (m *MultiLease) leasesOn(key string) []*Lease {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if key == anyKey {
+		return m.leases
+	}
+	return m.byKey[key]
+}
+
+// cancelOnEnd calls cancel when the lease ends. Unlike [context.AfterFunc] it does so before the
+// next holder can start.
+func (l *Lease) cancelOnEnd(cancel context.CancelCauseFunc) {
+	l.locks.mu.Lock()
+	defer l.locks.unlock()
+	l.cancelGroup = cancel
+	if l.cause != nil {
+		cancel(l.cause)
 	}
 }
 
@@ -66,12 +112,12 @@ func (m *MultiLease) Leases() []*Lease {
 	if m == nil {
 		return nil
 	}
-	return slices.Clone(m.leases)
+	return slices.Clone(m.leasesOn(anyKey))
 }
 
-// Context returns a child of AcquireAll's context that ends with the first of the leases that ends, whose cause it has:
-// losing one loses all. The contexts of the others end then too; their keys stay until Release. An Acquire of any of the
-// keys under it is a re-entry.
+// Context returns a child of AcquireAll's context that is canceled as soon as any of the leases
+// ends, with that lease's cause. The contexts of the other leases are then canceled too, but their
+// keys stay locked until Release. Under this context, an Acquire of any of the keys is reentrant.
 func (m *MultiLease) Context() context.Context {
 	if m == nil {
 		return context.Background()
@@ -79,15 +125,18 @@ func (m *MultiLease) Context() context.Context {
 	return m.ctx
 }
 
-// Release gives all keys back, and tries each whatever becomes of the others. Its error joins theirs; see Lease.Release.
+// Release releases all leases, even if some fail, and returns their errors joined. See
+// [Lease.Release].
 func (m *MultiLease) Release(ctx context.Context) error {
 	if m == nil {
 		return nil
 	}
 	defer m.cancel(ErrReleased)
-	errs := make([]error, len(m.leases))
+
+	leases := m.leasesOn(anyKey)
+	errs := make([]error, len(leases))
 	var wg sync.WaitGroup
-	for i, lease := range m.leases { // all at once, so that they share trips
+	for i, lease := range leases { // concurrently, so that the calls share round trips
 		wg.Go(func() { errs[i] = lease.Release(ctx) })
 	}
 	wg.Wait()

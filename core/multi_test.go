@@ -163,3 +163,25 @@ func TestAcquireAllOfNilLeases(t *testing.T) {
 		}
 	}
 }
+
+func TestAcquireAll_MaxHoldEndsDuringTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		defer release(t, acquire(t, locks, "b"))
+
+		_, err := core.AcquireAll(t.Context(), locks, []string{"a", "b"}, core.WithMaxHold(time.Second), core.WithWait(time.Minute))
+		wantErr(t, err, core.ErrMaxHold)
+		if errors.Is(err, context.Canceled) || errors.Is(err, core.ErrNotAcquired) {
+			t.Errorf("got %v, want only ErrMaxHold", err)
+		}
+		release(t, acquire(t, locks, "a"))
+	})
+}
+
+func TestAcquireAll_ExportsEveryKey(t *testing.T) {
+	m := acquireAll(t, newLocks(t, core.Local()), []string{"a", "b", "c"})
+	defer m.Release(t.Context())
+	if tokens := core.ExportOwners(m.Context(), []byte("a secret that both ends know"), time.Minute); len(tokens) != 3 {
+		t.Errorf("%d tokens, want 3", len(tokens))
+	}
+}

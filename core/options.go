@@ -62,15 +62,14 @@ func defaults() settings {
 	return settings{Hold: driver.Hold{TTL: DefaultTTL, Label: processLabel}, renew: true}
 }
 
-// with returns the settings with opts applied, or the error of the first that is out of range.
-func (s settings) with(opts []Option) (settings, error) {
-	for _, o := range opts {
-		if o == nil {
-			continue
+// apply applies opts, and returns the error of the first invalid one.
+func (s *settings) apply(opts []Option) error {
+	for _, opt := range opts {
+		if opt != nil {
+			opt(s)
 		}
-		o(&s)
 	}
-	return s, s.err
+	return s.err
 }
 
 // require records the error of the first invalid option. It is generic so that a valid option does

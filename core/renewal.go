@@ -7,121 +7,146 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
-	"github.com/latchkit/latchkit/core/internal/schedule"
 )
 
-// item is something that is due at a time: a renewal or the end of a hold, the end of a wait, a look at a key, a release that is
-// repeated.
-type item interface {
-	schedule.Item
-	due() // mu is locked
-}
+// timerGrid aligns renewals and polls that have seconds to spare, so that those of many keys share a
+// round trip.
+const timerGrid = 20 * time.Millisecond
 
-// ring tells all that are due.
-func (locks *Locks) ring() {
-	locks.mu.Lock()
-	defer locks.unlock()
-	for it, ok := locks.schedule.Next(); ok; it, ok = locks.schedule.Next() {
-		it.due()
+// alignToGrid rounds at down to the grid, keeping its monotonic clock reading.
+func alignToGrid(at time.Time) time.Time { return at.Add(-time.Duration(at.Nanosecond()) % timerGrid) }
+
+// planRenewalLocked sets the next renewal to a third of the TTL after the grant or renewal that was
+// sent at the given time. Extend does not move it, because a renewal also detects a lost key.
+func (h *hold) planRenewalLocked(sent time.Time) {
+	at := leaseDeadline(sent, h.TTL).Add(-h.TTL * 2 / 3)
+	if h.TTL > 100*timerGrid {
+		at = alignToGrid(at)
 	}
+	h.renewAt = h.key.locks.instantOf(at)
 }
 
-// grid is what renewals and questions are aligned to that have seconds of time, so that those of many keys meet in one trip.
-const grid = 20 * time.Millisecond
+// planRenewalRetryLocked sets the next renewal after a failed one. Retries get more frequent as the
+// deadline approaches.
+func (h *hold) planRenewalRetryLocked() {
+	delay := max(min(h.TTL/10, time.Until(h.deadline)/3), time.Millisecond)
+	h.renewAt = h.key.locks.now() + instant(delay)
+}
 
-func onGrid(at time.Time) time.Time { return at.Add(-time.Duration(at.Nanosecond()) % grid) }
-
-// plan sets when h is looked at next: at its deadline, or, to be renewed, two thirds of its TTL before. So an Extend by more than the
-// TTL postpones renewal, and one by less does not. mu is locked.
-func (h *hold) plan() {
-	at := h.deadline
-	if h.renew && !h.renewing {
-		at = h.deadline.Add(-h.TTL * 2 / 3)
-		if h.trouble != nil { // soon again, for the renewal did not work
-			at = time.Now().Add(max(min(h.TTL/10, time.Until(h.deadline)/3), time.Millisecond))
-		} else if h.TTL > 100*grid {
-			at = onGrid(at)
-		}
+// rescheduleLocked sets the hold's timer to its next renewal, or to its deadline if that comes first.
+func (h *hold) rescheduleLocked() {
+	locks, at := h.key.locks, h.deadline
+	if h.renew && !h.renewing && h.renewAt < locks.instantOf(at) {
+		at = locks.timeOf(h.renewAt)
 	}
-	h.line.locks.schedule.Set(h, at)
+	locks.schedule.Set(h, at)
 }
 
-// due renews a hold whose time has come, or ends one that is over.
-func (h *hold) due() {
-	if !time.Now().Before(h.deadline) {
-		h.expire()
+func (h *hold) stopRenewalLocked() {
+	h.renew = false
+	h.rescheduleLocked()
+}
+
+// onDueLocked ends a hold whose deadline has passed, and otherwise starts a renewal.
+func (h *hold) onDueLocked() {
+	if time.Until(h.deadline) <= 0 {
+		h.expireLocked()
 		return
 	}
 	h.renewing = true
-	h.plan()
-	locks, deadline := h.line.locks, h.deadline
-	locks.later(func() { go locks.renewHold(h, deadline) }) // not yet: hundreds may be due, and would wait for mu
+	h.rescheduleLocked()
+
+	// Hundreds of holds may be due at once, and their goroutines would all block on the mutex.
+	deadline := h.deadline
+	h.key.locks.afterUnlock(func() { go h.runRenewal(deadline) })
 }
 
-// renewHold renews a hold that would end at deadline.
-func (locks *Locks) renewHold(h *hold, deadline time.Time) {
-	began := time.Now()
-	err := locks.extend(context.Background(), h, h.TTL, "")
-	locks.mu.Lock()
-	defer locks.unlock()
-	h.renewing = false
-	if !h.over() {
-		h.trouble = err
-		h.plan()
-	} else if err == nil {
-		return // released meanwhile
-	}
-	h.tellRenewal(began, deadline, err)
-}
-
-// extend asks the backend to give h ttl from now on, and takes in what it answers. reason is that of a loss, if it is known.
-func (locks *Locks) extend(ctx context.Context, h *hold, ttl time.Duration, reason string) error {
-	locks.mu.Lock()
-	if h.over() {
-		defer locks.unlock()
-		return h.lost
-	}
-	asked := h.Hold
-	asked.TTL = ttl
-	locks.unlock()
-
+// runRenewal renews a hold that would otherwise end at oldDeadline.
+func (h *hold) runRenewal(oldDeadline time.Time) {
+	locks := h.key.locks
 	sent := time.Now()
-	grant, err := locks.backend.Extend(ctx, asked)
+	err := h.extend(context.Background(), h.TTL, "")
 
 	locks.mu.Lock()
-	defer locks.unlock()
+	defer locks.unlockAndNotify()
+	h.renewing = false
+
 	switch {
-	case h.over():
-		return h.lost
+	case h.activeLocked():
+		h.renewalErr = err
+		if err == nil {
+			h.planRenewalLocked(sent)
+		} else {
+			h.planRenewalRetryLocked()
+		}
+		h.rescheduleLocked()
 	case err == nil:
-		h.grant.Degraded = grant.Degraded
-		if grant.Open != h.grant.Open { // a fallback lets everybody pass, or does so no longer
-			h.grant.Open = grant.Open
-			h.line.call(2)
-		}
-		if d := deadline(sent, ttl); d.After(h.deadline) {
-			h.deadline = d
-			h.plan()
-		}
+		return // it was released meanwhile
+	}
+	h.traceRenewalLocked(sent, oldDeadline, err)
+}
+
+// extend asks the backend to keep the hold for at least ttl, and applies the reply. If the hold
+// turns out to be lost, reason is recorded; "" derives the reason from the reply. extend returns
+// nil for a hold that has been released.
+func (h *hold) extend(ctx context.Context, ttl time.Duration, reason string) error {
+	locks := h.key.locks
+	locks.mu.Lock()
+	request, active, lost := h.Hold, h.activeLocked(), h.lost
+	locks.unlock()
+	if !active {
+		return lost
+	}
+
+	request.TTL = ttl
+	sent := time.Now()
+	grant, err := locks.callExtend(ctx, request)
+
+	locks.mu.Lock()
+	defer locks.unlockAndNotify()
+	switch {
+	case !h.activeLocked():
+		return h.lost // a late reply revives nothing
+	case err == nil:
+		h.applyExtensionLocked(grant, leaseDeadline(sent, ttl))
+		return nil
 	case errors.Is(err, ErrLost):
 		if reason == "" {
-			reason = reasonOf(err)
+			reason = lossReason(err)
 		}
 		err = fmt.Errorf("latchkit: %s: %w", driver.Quote(h.Key.Name), err)
-		h.lose(reason, err)
+		h.loseLocked(reason, err)
+		return err
 	default:
-		err = fmt.Errorf("latchkit: extend %s: %w", driver.Quote(h.Key.Name), err)
+		return keyError("extend", h.Key.Name, err)
 	}
-	return err
 }
 
-// reasonOf is why a hold was lost that the backend does not have any more.
-func reasonOf(err error) string {
+func (h *hold) applyExtensionLocked(grant driver.Grant, deadline time.Time) {
+	h.grant.Degraded = grant.Degraded
+
+	// A fallback has begun or ceased to fail open.
+	if grant.Open != h.grant.Open {
+		h.grant.Open = grant.Open
+		h.updateBlockerLocked()
+		h.key.wakeMoreLocked()
+	}
+
+	if deadline.After(h.deadline) {
+		h.deadline = deadline
+		h.key.holds.reorder(h)
+		h.rescheduleLocked()
+	}
+}
+
+// lossReason returns the reason for an ErrLost from the backend.
+func lossReason(err error) string {
 	switch {
 	case errors.Is(err, driver.ErrTaken):
-		return "taken"
-	case errors.Is(err, ErrUnavailable): // a fallback has given it up
-		return "unavailable"
+		return driver.ReasonTaken
+	case errors.Is(err, ErrUnavailable): // a fallback has given the lock up
+		return driver.ReasonUnavailable
+	default:
+		return driver.ReasonDeleted
 	}
-	return "deleted"
 }

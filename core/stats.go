@@ -9,85 +9,117 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// HeldLease tells of a hold of this process.
+// HeldLease describes a hold of this process.
 type HeldLease struct {
-	Key       string // as given to Acquire
+	Key       string // as passed to Acquire
 	Kind      Kind
 	Label     string
-	Note      string // what the Tracer has left: with otellock the trace of the request
-	Fence     int64  // 0: the backend cannot fence
+	Note      string // the Tracer's note; with otellock, the request's trace
+	Fence     int64  // 0 if the backend cannot fence
 	Since     time.Time
 	Remaining time.Duration // until it ends unless it is extended
-	Count     int           // leases of it that are not released: more than 1 where it was re-entered
-	Renewed   bool          // it is renewed for as long as it is held
-	Degraded  bool          // held without the store, by a fallback
+	Count     int           // its unreleased leases; more than 1 after a reentrant Acquire
+	Renewed   bool          // it is renewed automatically
+	Degraded  bool          // a fallback holds it without the backend
 }
 
-// Age is for how long the hold has lasted.
+// Age returns how long the hold has lasted.
 func (h HeldLease) Age() time.Duration { return time.Since(h.Since) }
 
-func (h *hold) describe() HeldLease {
-	return HeldLease{Key: h.Key.Name, Kind: h.Kind, Label: h.Label, Note: h.Note, Fence: h.Fence, Since: h.began,
-		Remaining: max(0, time.Until(h.deadline)), Count: len(h.leases), Renewed: h.renew, Degraded: h.grant.Degraded != ""}
+func (h *hold) describeLocked() HeldLease {
+	return HeldLease{
+		Key:       h.Key.Name,
+		Kind:      h.Kind,
+		Label:     h.Label,
+		Note:      h.Note,
+		Fence:     h.Fence,
+		Since:     h.began,
+		Remaining: max(0, time.Until(h.deadline)),
+		Count:     len(h.leases),
+		Renewed:   h.renew,
+		Degraded:  h.grant.Degraded != "",
+	}
 }
 
-// Leases tells what this engine holds, the oldest first. It asks nobody.
+// Leases returns the holds of this engine, oldest first. It does not call the backend.
 func (locks *Locks) Leases() []HeldLease {
 	var all []HeldLease
 	locks.mu.Lock()
-	for _, h := range locks.holds() {
-		all = append(all, h.describe())
+	for _, h := range locks.holdsLocked() {
+		all = append(all, h.describeLocked())
 	}
 	locks.unlock()
+
 	slices.SortFunc(all, func(a, b HeldLease) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Key, b.Key)) })
 	return all
 }
 
-// WaitingKey tells of those in this process who wait for a key.
+// WaitingKey describes the callers in this process that wait for a key.
 type WaitingKey struct {
-	Key   string // as given to Acquire
+	Key   string // as passed to Acquire
 	Count int
-	Since time.Time // when the first of them came
-	Line  []Waiter  // who they are: the first 10
+	Since time.Time // when the first of them arrived
+	Line  []Waiter  // the first 10
 }
 
-// Waiting tells for which keys Acquires of this engine wait, those that have waited longest first. It asks nobody: for
-// those who wait elsewhere, Inspect a key.
+// Waiting returns the keys for which callers of this engine wait, longest wait first. It does not
+// call the backend; use [Locks.Inspect] to see the waiters of other processes.
 func (locks *Locks) Waiting() []WaitingKey {
 	var all []WaitingKey
 	locks.mu.Lock()
-	for _, l := range locks.lines {
-		w := WaitingKey{Key: l.key.Name}
-		for _, c := range l.waiters {
-			if !c.waits { // it is on its first trip
-				continue
-			}
-			w.Count++
-			if len(w.Line) < driver.MostInLine {
-				w.Line = append(w.Line, Waiter{Label: c.Label, Note: c.Note, Since: c.came})
-			}
-		}
-		if w.Count > 0 {
-			w.Since = w.Line[0].Since
-			all = append(all, w)
+	for _, ks := range locks.keys {
+		if waiting := ks.describeWaitersLocked(); waiting.Count > 0 {
+			all = append(all, waiting)
 		}
 	}
 	locks.unlock()
+
 	slices.SortFunc(all, func(a, b WaitingKey) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Key, b.Key)) })
 	return all
 }
 
-// LostLease tells of a hold that was lost: it ended before its release.
+// describeWaitersLocked leaves out the waiters that are still on their first attempt.
+func (ks *keyState) describeWaitersLocked() WaitingKey {
+	var earliest []*waiter
+	for _, queue := range []*list[waiter]{&ks.queue.ordinary, &ks.queue.fair} {
+		limit := len(earliest) + driver.MostInLine
+		for w := range queue.all() {
+			if len(earliest) == limit {
+				break
+			}
+			if w.hasWaited {
+				earliest = append(earliest, w)
+			}
+		}
+	}
+	if len(earliest) == 0 {
+		return WaitingKey{}
+	}
+	slices.SortFunc(earliest, func(a, b *waiter) int { return cmp.Compare(a.seq, b.seq) })
+
+	waiting := WaitingKey{Key: ks.key.Name, Since: earliest[0].arrived}
+	for _, g := range ks.queue.groups() {
+		waiting.Count += g.size
+	}
+	for _, w := range earliest[:min(len(earliest), driver.MostInLine)] {
+		waiting.Line = append(waiting.Line, Waiter{Label: w.Label, Note: w.Note, Since: w.arrived})
+	}
+	return waiting
+}
+
+// LostLease describes a hold that ended without a successful release.
 type LostLease struct {
-	HeldLease // as it was then
+	HeldLease // as it was at the time
 	At        time.Time
 	Reason    string // "expired", "unavailable", "deleted", "taken", "forced", "denied" or "closed"
 }
 
-// Age is for how long the hold had lasted.
+// Age returns how long the hold had lasted when it was lost.
 func (l LostLease) Age() time.Duration { return l.At.Sub(l.Since) }
 
-// Losses tells of the last 100 holds that this engine has lost, the latest first.
+const maxLosses = 100
+
+// Losses returns the last 100 holds that this engine has lost, newest first.
 func (locks *Locks) Losses() []LostLease {
 	locks.mu.Lock()
 	defer locks.unlock()
@@ -96,61 +128,28 @@ func (locks *Locks) Losses() []LostLease {
 	return all
 }
 
-const maxLosses = 100
-
-// lostOne keeps the loss of h for those who ask afterwards, and logs it. mu is locked.
-func (locks *Locks) lostOne(h *hold, reason string) {
-	lost := LostLease{HeldLease: h.describe(), At: time.Now(), Reason: reason}
+// recordLossLocked adds a loss to Losses and to the log.
+func (locks *Locks) recordLossLocked(h *hold, reason string) {
 	if len(locks.losses) == maxLosses {
-		locks.losses = slices.Delete(locks.losses, 0, 1)
+		locks.losses = locks.losses[1:]
 	}
+	lost := LostLease{HeldLease: h.describeLocked(), At: time.Now(), Reason: reason}
 	locks.losses = append(locks.losses, lost)
-	locks.logLoss(lost)
+	locks.logLossLocked(lost)
 }
 
-// Breaker is the state of one breaker before a node of the backend.
+// Breaker is the state of the circuit breaker for one node of the backend.
 type Breaker struct {
-	Node  string    // empty for the only one
+	Node  string    // empty if there is only one node
 	State string    // "closed", "open" or "half-open"
-	Since time.Time // since when it is not closed; zero while it is
+	Since time.Time // when it left the closed state; zero while it is closed
 	Err   error     // the latest failure; nil while it is closed
 }
 
-// Breakers tells of the breakers of a fallback, in the order of their nodes. Without a fallback there are none.
+// Breakers returns the circuit breakers of a fallback, sorted by node. Without a fallback there are
+// none.
 func (locks *Locks) Breakers() []Breaker {
 	locks.mu.Lock()
 	defer locks.unlock()
 	return slices.SortedFunc(maps.Values(locks.breakers), func(a, b Breaker) int { return cmp.Compare(a.Node, b.Node) })
-}
-
-// reported takes in what the backend has learned by itself.
-func (locks *Locks) reported(event any) {
-	switch e := event.(type) {
-	case driver.Lost:
-		locks.mu.Lock()
-		if l := locks.lines[e.Key]; l != nil {
-			for _, h := range slices.Clone(l.holds) {
-				if h.Owner == e.Owner {
-					h.forget()
-					h.lose(e.Reason, e.Err)
-				}
-			}
-		}
-		locks.unlock()
-	case driver.BreakerEvent:
-		locks.mu.Lock()
-		b := Breaker{Node: e.Node, State: e.To, Err: e.Err}
-		if e.To != "closed" {
-			b.Since = cmp.Or(locks.breakers[e.Node].Since, e.At)
-		}
-		locks.breakers[e.Node] = b
-		locks.unlock()
-		if t, ok := locks.settings.tracer.(BreakerTracer); ok {
-			t.Breaker(e)
-		}
-	case driver.ClockOffset:
-		if t, ok := locks.settings.tracer.(ClockTracer); ok {
-			t.ClockOffset(e.Backend, e.Node, e.Offset)
-		}
-	}
 }

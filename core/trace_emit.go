@@ -6,116 +6,303 @@ import (
 	"time"
 )
 
-// How the engine tells its Tracer. Without one each of these is a nil check.
+// This file makes all calls of the Tracer that concern locks. Each goes through Locks.guard, and
+// none is made while the mutex is held.
 
-// traced is acquire with the Tracer told about it.
-func (c *caller) traced() (*Lease, error) {
-	if c.tracer == nil {
-		return c.acquire()
-	}
-	c.story.AcquireStart = AcquireStart{Backend: c.locks.backend.Name(), Key: c.Key.Name, Kind: c.Kind, Fair: c.Fair, TTL: c.TTL,
-		Wait: c.wait, Label: c.Label}
-	c.trip = c.tracer.AcquireStart(c.ctx, c.story.AcquireStart)
-	if n, ok := c.tracer.(Noter); ok {
-		note := n.Note(c.trip)
-		c.Note = note[:min(len(note), maxNote)]
-	}
-	lease, err := c.acquire()
-	if c.kept {
-		c.tracer.WaitEnd(c.trip, c.Key.Name)
-	}
-	c.story.Outcome, c.story.Err, c.story.Lease, c.story.Waited = c.outcome(err), err, lease, time.Since(c.came)
-	mark := c.tracer.AcquireEnd(c.trip, c.story)
-	if lease != nil && !c.story.Reentry {
-		c.locks.mu.Lock()
-		lease.hold.mark = mark
-		c.locks.unlock()
-	}
-	return lease, err
+// acquireTrace collects the data for an AcquireEnd event.
+type acquireTrace struct {
+	start      AcquireStart
+	reentered  bool
+	handedOff  bool
+	waitState  waitState
+	holderNote string
+	holder     *holdTrace // of the local holder that blocked the waiter
+	hold       *holdTrace // of the hold that the waiter began
+
+	inGate, inBackend, forHolder time.Duration
 }
 
-func (c *caller) outcome(err error) Outcome {
-	var busy *NotAcquiredError
-	switch {
-	case err == nil:
+// waitState tracks the WaitStart event, which is for waiting on a holder and not on an outage.
+type waitState uint8
+
+const (
+	waitNone waitState = iota
+	waitDue
+	waitReported
+)
+
+// holdTrace is the Tracer's view of one holder. A hand-off replaces it.
+type holdTrace struct {
+	tracer Tracer
+	start  HoldStart
+
+	// The remaining fields are guarded by Locks.mu.
+	mark       any
+	announced  bool     // HoldStart and AcquireEnd have been called
+	pendingEnd *HoldEnd // the hold ended before that
+}
+
+func (w *waiter) traceAcquireStart() {
+	if w.tracer == nil {
+		return
+	}
+	guard := &w.locks.guard
+
+	w.trace.start = AcquireStart{
+		Backend: w.locks.backendName,
+		Key:     w.Key.Name,
+		Kind:    w.Kind,
+		Fair:    w.Fair,
+		TTL:     w.TTL,
+		Wait:    w.wait,
+		Label:   w.Label,
+	}
+	guard.Call("Tracer.AcquireStart", func() {
+		if ctx := w.tracer.AcquireStart(w.ctx, w.trace.start); ctx != nil {
+			w.backendCtx = ctx
+		}
+	})
+
+	if noter, ok := w.tracer.(Noter); ok {
+		guard.Call("Tracer.Note", func() {
+			note := noter.Note(w.backendCtx)
+			w.Note = note[:min(len(note), maxNote)]
+		})
+	}
+}
+
+func (w *waiter) traceAcquireEnd(lease *Lease, err error) {
+	if w.tracer == nil {
+		return
+	}
+	guard, t := &w.locks.guard, &w.trace
+
+	if t.hold != nil {
+		guard.Call("Tracer.HoldStart", func() { w.tracer.HoldStart(t.hold.start) })
+	}
+	if t.waitState == waitReported {
+		guard.Call("Tracer.WaitEnd", func() { w.tracer.WaitEnd(w.backendCtx, w.Key.Name) })
+	}
+
+	event := AcquireEnd{
+		AcquireStart: t.start,
+		Outcome:      w.outcome(err),
+		Err:          err,
+		Lease:        lease,
+		Reentry:      t.reentered,
+		HandOff:      t.handedOff,
+		Attempts:     w.attempts,
+		Waited:       time.Since(w.arrived),
+		InGate:       t.inGate,
+		InBackend:    t.inBackend,
+		ForHolder:    t.forHolder,
+		HolderMark:   w.locks.markOf(t.holder),
+		HolderNote:   t.holderNote,
+	}
+	var mark any
+	guard.Call("Tracer.AcquireEnd", func() { mark = w.tracer.AcquireEnd(w.backendCtx, event) })
+
+	if t.hold != nil {
+		w.locks.setMark(t.hold, mark)
+	}
+}
+
+func (locks *Locks) markOf(t *holdTrace) any {
+	if t == nil {
+		return nil
+	}
+	locks.mu.Lock()
+	defer locks.unlock()
+	return t.mark
+}
+
+// setMark stores the mark of a new hold, and reports its end if it was lost in the meantime.
+func (locks *Locks) setMark(t *holdTrace, mark any) {
+	locks.mu.Lock()
+	defer locks.unlockAndNotify()
+	t.mark, t.announced = mark, true
+	if t.pendingEnd != nil {
+		locks.notifyHoldEndLocked(t, *t.pendingEnd)
+	}
+}
+
+// outcome classifies the error of an Acquire.
+func (w *waiter) outcome(err error) Outcome {
+	if err == nil {
 		return OutcomeAcquired
-	case errors.As(err, &busy) && len(busy.Result) > 0 && !c.differs(busy.Fingerprint):
+	}
+
+	busy := asBusy(err)
+	ownDeadline := errors.Is(err, context.DeadlineExceeded) && w.ctx.Err() != nil
+	switch {
+	case busy != nil && len(busy.Result) > 0:
 		return OutcomeReplayed
 	case busy != nil && busy.Completed:
 		return OutcomeContended
-	case errors.Is(err, context.DeadlineExceeded) && c.ctx.Err() != nil && !errors.Is(err, ErrUnavailable):
+	case ownDeadline && !errors.Is(err, ErrUnavailable):
 		return OutcomeTimeout
 	case errors.Is(err, context.Canceled):
 		return OutcomeCanceled
 	case !errors.Is(err, ErrNotAcquired), errors.Is(err, ErrInvalidOption):
 		return OutcomeError
-	case c.waits:
+	case w.hasWaited:
 		return OutcomeTimeout
-	}
-	return OutcomeContended
-}
-
-// slept notes what the caller has waited for since began.
-func (c *caller) slept(began time.Time) {
-	switch {
-	case c.story.Attempts == 0:
-		c.story.InGate += time.Since(began)
-	case c.kept:
-		c.story.ForHolder += time.Since(began)
 	default:
-		c.story.InBackend += time.Since(began)
+		return OutcomeContended
 	}
 }
 
-func (h *hold) start() HoldStart {
-	return HoldStart{Backend: h.line.locks.backend.Name(), Key: h.Key.Name, Kind: h.Kind, Degraded: h.grant.Degraded != "",
-		DegradedReason: h.grant.Degraded}
+// traceHolderLocked remembers the holder that has blocked the waiter with busy.
+func (w *waiter) traceHolderLocked(ks *keyState, busy *NotAcquiredError) {
+	if w.tracer != nil {
+		w.trace.holderNote, w.trace.holder = busy.Note, ks.localHolderTraceLocked()
+	}
 }
 
-// tellEnd tells that the hold is over. mu is locked.
-func (h *hold) tellEnd(cause error, reason string) {
-	if h.tracer == nil {
+func (ks *keyState) localHolderTraceLocked() *holdTrace {
+	switch c := ks.activeCompletionLocked(); {
+	case c != nil:
+		return c.trace
+	case ks.blocker != nil:
+		return ks.blocker.trace
+	case len(ks.holds) > 0:
+		return ks.holds[0].trace
+	default:
+		return nil
+	}
+}
+
+func (w *waiter) traceParkLocked() {
+	if w.tracer == nil {
 		return
 	}
-	tracer := h.tracer
-	end := HoldEnd{HoldStart: h.start(), Mark: h.mark, Held: time.Since(h.began), Cause: cause, Reason: reason}
-	h.line.locks.later(func() { tracer.HoldEnd(end) })
+	if w.trace.holder == nil {
+		w.trace.holder = w.key.localHolderTraceLocked()
+	}
+	if w.trace.waitState == waitNone && !errors.Is(w.key.lastFailure, ErrUnavailable) {
+		w.trace.waitState = waitDue
+	}
 }
 
-// tellRelease tells of a Release that made no trip. mu is locked.
-func (h *hold) tellRelease(ctx context.Context, handOff bool, err error) {
-	if h.tracer == nil {
+func (w *waiter) traceAttemptEnd() {
+	if w.tracer != nil {
+		w.trace.inBackend += time.Since(w.Since)
+	}
+}
+
+// traceSleepStart returns the argument for traceSleepEnd. There must be a Tracer.
+func (w *waiter) traceSleepStart() time.Time {
+	if w.trace.waitState == waitDue {
+		w.trace.waitState = waitReported
+		w.locks.guard.Call("Tracer.WaitStart", func() { w.tracer.WaitStart(w.backendCtx, w.Key.Name) })
+	}
+	return time.Now()
+}
+
+// traceSleepEnd attributes a sleep to its cause.
+func (w *waiter) traceSleepEnd(began time.Time) {
+	switch {
+	case w.attempts == 0:
+		w.trace.inGate += time.Since(began)
+	case w.trace.waitState == waitReported:
+		w.trace.forHolder += time.Since(began)
+	default:
+		w.trace.inBackend += time.Since(began)
+	}
+}
+
+// traceBeginLocked prepares the HoldStart event, which w reports from its own goroutine.
+func (h *hold) traceBeginLocked(w *waiter) {
+	h.trace = nil
+	if w.tracer != nil {
+		h.trace = &holdTrace{tracer: w.tracer, start: h.startEventLocked()}
+		w.trace.hold = h.trace
+	}
+}
+
+func (h *hold) startEventLocked() HoldStart {
+	return HoldStart{
+		Backend:        h.key.locks.backendName,
+		Key:            h.Key.Name,
+		Kind:           h.Kind,
+		Degraded:       h.grant.Degraded != "",
+		DegradedReason: h.grant.Degraded,
+	}
+}
+
+func (h *hold) traceEndLocked(cause error, reason string) {
+	t := h.trace
+	if t == nil {
 		return
 	}
-	tracer, start := h.tracer, h.releaseStart()
-	h.line.locks.later(func() {
-		tracer.ReleaseEnd(tracer.ReleaseStart(ctx, start), ReleaseEnd{ReleaseStart: start, HandOff: handOff, Err: err})
+
+	event := HoldEnd{HoldStart: h.startEventLocked(), Held: time.Since(h.began), Cause: cause, Reason: reason}
+	if t.announced {
+		h.key.locks.notifyHoldEndLocked(t, event)
+	} else {
+		pending := event
+		t.pendingEnd = &pending
+	}
+}
+
+func (locks *Locks) notifyHoldEndLocked(t *holdTrace, event HoldEnd) {
+	event.Mark = t.mark
+	locks.notifyLocked("Tracer.HoldEnd", func() { t.tracer.HoldEnd(event) })
+}
+
+// releaseSpan encloses a traced Release.
+type releaseSpan struct {
+	locks  *Locks
+	tracer Tracer
+	event  ReleaseStart
+}
+
+// releaseSpanLocked returns a span if there is a Tracer and releasing l would end its hold or find
+// it lost. Otherwise it returns nil.
+func (l *Lease) releaseSpanLocked() *releaseSpan {
+	h := l.hold
+	if l.released || h.trace == nil {
+		return nil
+	}
+	if err := l.checkHeldLocked(); err == nil && len(h.leases) > 1 {
+		return nil
+	}
+
+	event := ReleaseStart{Backend: l.locks.backendName, Key: h.Key.Name, Kind: h.Kind, Mark: h.trace.mark}
+	return &releaseSpan{locks: l.locks, tracer: h.trace.tracer, event: event}
+}
+
+func (s *releaseSpan) start(ctx context.Context) context.Context {
+	s.locks.guard.Call("Tracer.ReleaseStart", func() {
+		if traced := s.tracer.ReleaseStart(ctx, s.event); traced != nil {
+			ctx = traced
+		}
+	})
+	return ctx
+}
+
+func (s *releaseSpan) end(ctx context.Context, handedOff bool, err error) {
+	s.locks.guard.Call("Tracer.ReleaseEnd", func() {
+		s.tracer.ReleaseEnd(ctx, ReleaseEnd{ReleaseStart: s.event, HandOff: handedOff, Err: err})
 	})
 }
 
-// tellReleaseStart tells of a Release, and returns the context for its trip, and what to call with its error and mu locked.
-func (h *hold) tellReleaseStart(ctx context.Context) (trip context.Context, ended func(error)) {
-	if h.tracer == nil {
-		return ctx, func(error) {}
-	}
-	locks, tracer, start := h.line.locks, h.tracer, h.releaseStart()
-	told := tracer.ReleaseStart(ctx, start)
-	return told, func(err error) {
-		locks.later(func() { tracer.ReleaseEnd(told, ReleaseEnd{ReleaseStart: start, Err: err}) })
-	}
-}
-
-func (h *hold) releaseStart() ReleaseStart {
-	return ReleaseStart{Backend: h.line.locks.backend.Name(), Key: h.Key.Name, Kind: h.Kind, Mark: h.mark}
-}
-
-// tellRenewal tells of a renewal that began before deadline, when the hold would have ended without it. mu is locked.
-func (h *hold) tellRenewal(began, deadline time.Time, err error) {
-	if h.tracer == nil {
+// traceRenewalLocked reports a renewal without which the hold would have ended at oldDeadline.
+func (h *hold) traceRenewalLocked(sent, oldDeadline time.Time, err error) {
+	t := h.trace
+	if t == nil {
 		return
 	}
-	tracer := h.tracer
-	event := Renewal{Backend: h.line.locks.backend.Name(), Key: h.Key.Name, Kind: h.Kind, Mark: h.mark, TTL: h.TTL,
-		Slack: time.Until(deadline), Took: time.Since(began), Err: err}
-	h.line.locks.later(func() { tracer.Renewed(event) })
+
+	event := Renewal{
+		Backend: h.key.locks.backendName,
+		Key:     h.Key.Name,
+		Kind:    h.Kind,
+		Mark:    t.mark,
+		TTL:     h.TTL,
+		Slack:   time.Until(oldDeadline),
+		Took:    time.Since(sent),
+		Err:     err,
+	}
+	h.key.locks.notifyLocked("Tracer.Renewed", func() { t.tracer.Renewed(event) })
 }

@@ -169,7 +169,7 @@ func TestTracerIsToldWhoHandsOn(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		release(t, lease)
 		synctest.Wait()
-		want := []string{"acquire k", "hold k", "acquired k", "end k false  mark of k", "release k mark of k", "released k true"}
+		want := []string{"acquire k", "hold k", "acquired k", "release k mark of k", "end k false  mark of k", "released k true"}
 		if got := first.take(); !slices.Equal(got, want) {
 			t.Errorf("the first was told\n %q, want\n %q", got, want)
 		}
@@ -321,5 +321,51 @@ func TestWhoComesAtTheSameTimeWaits(t *testing.T) {
 		}
 		j.mu.Unlock()
 		time.Sleep(time.Minute)
+	})
+}
+
+func TestTracer_HolderMark(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend, tracer := core.Local(), &journal{}
+		locks, remote := newLocks(t, backend, core.WithTracer(tracer)), newLocks(t, backend, core.WithTracer(tracer))
+		check := func(what string, want any) {
+			t.Helper()
+			if got := tracer.last.HolderMark; got != want {
+				t.Errorf("%s: HolderMark is %v, want %v", what, got, want)
+			}
+		}
+
+		for _, mode := range []core.Option{nil, core.WithShared()} {
+			lease := acquire(t, locks, "k", mode)
+			check("uncontended", nil)
+			_, _ = locks.Acquire(t.Context(), "k")
+			check("refused", "mark of k")
+			_, _ = remote.Acquire(t.Context(), "k")
+			check("refused in another process", nil)
+
+			time.AfterFunc(time.Second, func() { release(t, lease) })
+			next := acquire(t, locks, "k", core.WithWait(time.Minute))
+			check("served after a wait", "mark of k")
+			release(t, next)
+		}
+	})
+}
+
+// The hold is lost while the Tracer is still in HoldStart.
+func TestTracer_HoldEndFollowsAcquireEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		calls := &journal{}
+		locks := newLocks(t, core.Local(), core.WithTracer(hookTracer(func(method string) {
+			if method == "HoldStart" {
+				time.Sleep(2 * time.Second)
+			}
+			calls.add("%s", method)
+		})))
+
+		acquire(t, locks, "k", core.WithTTL(time.Second), core.WithoutRenewal())
+		want := []string{"AcquireStart", "Note", "HoldStart", "AcquireEnd", "HoldEnd"}
+		if got := calls.take(); !slices.Equal(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
 	})
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/latchkit/latchkit/internal/plain"
 )
 
 // The errors that backends return. A wrapped cause, such as a network error or a server's reply,
@@ -62,6 +64,10 @@ type NotAcquiredError struct {
 	// Fingerprint identifies the holder's work, or the completed work. See core.WithFingerprint.
 	Fingerprint string
 
+	// Mismatch is set if both the caller and the holder have a fingerprint, and they differ. The
+	// engine sets it; a backend does not.
+	Mismatch bool
+
 	// Note is the note that the holder's tracer stored with the lock.
 	Note string
 
@@ -116,11 +122,12 @@ func Invalid(option string, given any, allowed string) error {
 	return fmt.Errorf("%w: %s(%v): must be %s", ErrInvalidOption, option, given, allowed)
 }
 
-// Quote formats a key for an error message: quoted, and truncated after 100 bytes.
+// Quote formats a key for an error message: quoted, and truncated after 512 bytes. lockctl and
+// redis-cli accept the quoted form.
 func Quote(key string) string {
-	const maxBytes = 100
+	const maxBytes = 512
 	if len(key) <= maxBytes {
-		return fmt.Sprintf("%q", key)
+		return plain.Quote(key)
 	}
-	return fmt.Sprintf("%q… (%d bytes)", key[:maxBytes], len(key))
+	return fmt.Sprintf("%s… (%d bytes)", plain.Quote(key[:maxBytes]), len(key))
 }

@@ -1,8 +1,8 @@
-// Package stack starts goroutines that make a trip through go-redis.
+// Package stack starts goroutines that call go-redis.
 package stack
 
-// Go runs f in a goroutine whose stack has room for such a trip. It would grow all the same, several times, and copy each time what is
-// on it: that costs a lone caller 2 to 4 % of a lock's time.
+// Go runs f on a new goroutine whose stack is already large enough for a go-redis call. Otherwise
+// the stack would grow and be copied several times, which costs 2 to 4 % of an uncontended lock.
 func Go(f func()) {
 	go func() {
 		_ = grow(0)

@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-var find = flag.Bool("sim.mutants", false, "have the simulation find each mutant; otherwise only see whether it can be made")
+var find = flag.Bool("sim.mutants", false, "run the simulation against each mutant; otherwise only check that its edits apply")
 
 const root = "../../.."
 
@@ -22,52 +22,117 @@ type mutant struct {
 	edits []edit
 }
 
-// edit replaces the one place where old stands.
+// edit replaces the only occurrence of old.
 type edit struct{ file, old, new string }
 
 var mutants = []mutant{
 	{
-		"a waiter sleeps for seconds beside a free key, because another of its process has just given up",
-		[]edit{{"core/keystate.go", "\tl.listens, l.stop = false, nil\n", "\tl.stop = nil\n"}},
+		"a waiter sleeps for seconds beside a free key, because another local waiter has just given up",
+		[]edit{
+			{"core/wake.go", "ks.watching, ks.stopWatch = false, nil", "ks.stopWatch = nil"},
+		},
 	},
 	{
 		"each Extend postpones renewal, until the lease is lost",
 		[]edit{
-			{"core/renewal.go", "at = h.deadline.Add(-h.TTL * 2 / 3)", "at = time.Now().Add(h.TTL / 3)"},
-			{"core/renewal.go", "\t\t\th.plan()\n\t\t}\n\tcase", "\t\t}\n\t\th.plan()\n\tcase"},
+			{"core/renewal.go", "\t\th.applyExtensionLocked(",
+				"\t\th.planRenewalLocked(sent)\n\t\th.rescheduleLocked()\n\t\th.applyExtensionLocked("},
 		},
 	},
 	{
-		"of many readers that come at once each waits for the answer to the one before",
+		"a long Extend turns off loss detection",
 		[]edit{
-			{"core/locks.go", "\tmu       sync.Mutex\n", "\tmu       sync.Mutex\n\tone chan struct{}\n"},
-			{"core/locks.go", "breakers: map[string]Breaker{}}", "breakers: map[string]Breaker{}, one: make(chan struct{}, 1)}"},
-			{"core/acquire.go", "\tq.grant, q.err = locks.backend.Acquire(trip, q.hold)\n",
-				"\tlocks.one <- struct{}{}\n\tq.grant, q.err = locks.backend.Acquire(trip, q.hold)\n\t<-locks.one\n"},
+			{"core/renewal.go", "\t\th.deadline = deadline\n",
+				"\t\th.deadline = deadline\n\t\th.renewAt = h.key.locks.instantOf(deadline.Add(-h.TTL * 2 / 3))\n"},
 		},
 	},
 	{
-		"who is handed the key inherits the hour by which the one before had extended it",
-		[]edit{{"core/hold.go", "h.bound || ", ""}},
+		"readers that arrive together are served one round trip after another",
+		[]edit{
+			{"core/locks.go", "\tepoch        time.Time", "\tone chan struct{}\n\tepoch time.Time"},
+			{"core/locks.go", "\tlocks.changed.L = &locks.mu\n",
+				"\tlocks.changed.L, locks.one = &locks.mu, make(chan struct{}, 1)\n"},
+			{"core/acquire.go", "\t\tcall.grant, call.err = locks.callAcquire(ctx, call.hold)\n",
+				"\t\tlocks.one <- struct{}{}\n\t\tcall.grant, call.err = locks.callAcquire(ctx, call.hold)\n\t\t<-locks.one\n"},
+		},
 	},
 	{
-		"a waiter that is called, and leaves, calls nobody else",
-		[]edit{{"core/keystate.go", "\t} else if first || c.Kind == Limited && c.wait > 0 {", "\t} else if first && err == nil {"}},
+		"a hand-off passes on the previous holder's extension",
+		[]edit{
+			{"core/handoff.go", "h.pinned || ", ""},
+		},
 	},
 	{
-		"after a wait was cancelled a key that nobody has is busy for a whole TTL",
-		[]edit{{"core/cleanup.go", "\t_, err := locks.backend.Release(", "\tvar err error\n\tif c.question == nil {\n\t\t_, err = locks.backend.Release("},
-			{"core/cleanup.go", "c.hold, after)\n", "c.hold, after)\n\t}\n"}},
+		"a waiter that is woken and leaves wakes nobody else",
+		[]edit{
+			{"core/reply.go", "} else if mayHoldWakeup {", "} else if mayHoldWakeup && err == nil {"},
+		},
 	},
 	{
-		"who may not wait is refused because of a wait that was cancelled just before",
-		[]edit{{"core/acquire.go", "len(l.leftovers) > 0 || l.cleared != c.seen.cleared", "c.locks == nil"}},
+		"a canceled wait leaves a free key busy for a whole TTL",
+		[]edit{
+			{"core/rollback.go", "\tr.awaitAbandoned()\n",
+				"\tif r.abandoned != nil {\n\t\tr.hold.Owner = driver.NewOwner()\n\t}\n\tr.awaitAbandoned()\n"},
+		},
 	},
 	{
-		"ForceRelease does not tell who was given the key meanwhile",
-		[]edit{{"core/locks.go", "\t\t\tlocks.checkAfterForce(name)\n\t\t}\n",
-			"\t\t}\n"}, {"core/locks.go", "\t\terr := inspector.ForceRelease(ctx, name)\n",
-			"\t\tlocks.checkAfterForce(name)\n\t\terr := inspector.ForceRelease(ctx, name)\n"}},
+		"a caller that does not wait is refused because of a wait that was just canceled",
+		[]edit{
+			{"core/reply.go", "len(ks.untriedCleanups) > 0 || ks.generations.cleanups != w.seen.cleanups", "false"},
+		},
+	},
+	{
+		"ForceRelease misses a lease that was granted meanwhile",
+		[]edit{
+			{"core/inspect.go", "\t\t\tlocks.verifyHoldsAfterForce(fullKey)\n", ""},
+			{"core/inspect.go", "\t\terr := errBackendPanic\n",
+				"\t\tlocks.verifyHoldsAfterForce(fullKey)\n\t\terr := errBackendPanic\n"},
+		},
+	},
+	{
+		"a ForceRelease from another process wakes no waiter in the holder's process",
+		[]edit{
+			{"core/hold.go", "\tks.wakeFirstLocked()\n", ""},
+		},
+	},
+	{
+		"readers are blocked by the ticket of a writer that ignores wake-ups",
+		[]edit{
+			{"core/acquire.go", "ks.watching && ks.queue.first() == w", "ks.watching"},
+		},
+	},
+	{
+		"a caller that does not wait retries without a pause while cleanups are pending",
+		[]edit{
+			{"core/reply.go", "w.cleanupsTried = ks.cleanupBarrierLocked()", "w.cleanupsTried = nil"},
+			{"core/reply.go", "w.attempts < maxAttemptsPastCleanups && ", ""},
+		},
+	},
+	{
+		"a nested Once completes the outer one with its own value",
+		[]edit{
+			{"core/release.go", "!l.reentrant && h.Join == \"\"", "true"},
+		},
+	},
+	{
+		"a Tracer's panic reaches the engine",
+		[]edit{
+			{"core/trace_emit.go", "guard.Call(\"Tracer.HoldStart\", func() { w.tracer.HoldStart(t.hold.start) })",
+				"w.tracer.HoldStart(t.hold.start)"},
+		},
+	},
+	{
+		"a blocked Tracer delays renewal",
+		[]edit{
+			{"core/renewal.go", "\tdefer locks.unlockAndNotify()\n\th.renewing = false\n",
+				"\tdefer locks.unlockAndNotify()\n\tif h.trace != nil {\n\t\tt := h.trace.tracer\n\t\tlocks.unlock()\n\t\tlocks.guard.Call(\"\", func() { t.Renewed(Renewal{}) })\n\t\tlocks.mu.Lock()\n\t}\n\th.renewing = false\n"},
+		},
+	},
+	{
+		"a worker that returns a permit and asks again passes the waiters",
+		[]edit{
+			{"core/acquire.go", "w.Kind == Limited && ks.queue.hasWaitedWithLimit(w.Limit)", "false"},
+		},
 	},
 	{
 		"what was locked while the store hung is free for others when it is back",
@@ -79,18 +144,6 @@ var mutants = []mutant{
 		[]edit{{"fallback/acquire.go", "mirror(ctx, b.toLocalLocked(h, sent)); err != nil {", "mirror(ctx, b.toLocalLocked(h, sent)); err != nil && b == nil {"}},
 	},
 	{
-		"after ForceRelease from elsewhere nobody who waits in the holder's process is called",
-		[]edit{{"core/hold.go", "\th.remove()\n\th.line.call(1)\n", "\th.remove()\n"}},
-	},
-	{
-		"readers are kept out of a free key by a writer whose turn it is, and who does not know it",
-		[]edit{{"core/keystate.go", "l.listens && l.first() == c", "l.listens"}},
-	},
-	{
-		"who may not wait asks without a pause until what others have left behind is cleared away",
-		[]edit{{"core/acquire.go", "slices.Clone(l.leftovers)", "slices.Clone(l.leftovers[:0])"}, {"core/acquire.go", "c.story.Attempts < mostAttempts && ", ""}},
-	},
-	{
 		"while most nodes of a RedLock say that a key is held, those who wait call each other without end",
 		[]edit{{"core/internal/redlock/watch.go", "len(w.free) >= r.quorum", "len(w.free) > 0"}},
 	},
@@ -99,24 +152,24 @@ var mutants = []mutant{
 func TestMutantsAreFound(t *testing.T) {
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
-			overlay := m.make(t)
+			overlay := m.writeOverlay(t)
 			if !*find {
 				return
 			}
 			cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-count=1", "-run", "TestSimulation", ".", "-v", "-sim.for", "3m",
 				fmt.Sprint("-sim.fallback=", strings.HasPrefix(m.edits[0].file, "fallback/")))
 			out, err := cmd.CombinedOutput()
-			said := regexp.MustCompile(`after \d+ runs|BROKEN: .*`).FindAllString(string(out), -1)
-			if err == nil || len(said) < 2 {
-				t.Fatalf("it is not found:\n%s", out)
+			findings := regexp.MustCompile(`after \d+ runs|BROKEN: .*|(?m)^panic: a callback panics`).FindAllString(string(out), -1)
+			if err == nil || len(findings) == 0 {
+				t.Fatalf("the simulation did not find the mutant:\n%s", out)
 			}
-			t.Log(strings.Join(said, ": "))
+			t.Log(strings.Join(findings, ": "))
 		})
 	}
 }
 
-// make lays the edited files over the module's, which stay as they are.
-func (m *mutant) make(t *testing.T) (overlay string) {
+// writeOverlay writes the edited files and a go build overlay for them. The sources are not changed.
+func (m *mutant) writeOverlay(t *testing.T) (overlay string) {
 	t.Helper()
 	texts := map[string]string{}
 	for _, e := range m.edits {
@@ -132,7 +185,7 @@ func (m *mutant) make(t *testing.T) (overlay string) {
 			texts[path] = string(text)
 		}
 		if n := strings.Count(texts[path], e.old); n != 1 {
-			t.Fatalf("%s: %q stands there %d times, want once", e.file, e.old, n)
+			t.Fatalf("%s: %q occurs %d times, want once", e.file, e.old, n)
 		}
 		texts[path] = strings.Replace(texts[path], e.old, e.new, 1)
 	}
