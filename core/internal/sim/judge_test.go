@@ -141,6 +141,13 @@ func (j *judge) breaks(key, format string, args ...any) {
 	}
 }
 
+// report is breaks for callers that do not hold j.mu.
+func (j *judge) report(key, format string, args ...any) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.breaks(key, format, args...)
+}
+
 // ends has users stop after d, and over tells whether they should.
 func (j *judge) ends(d time.Duration) {
 	j.mu.Lock()
@@ -226,6 +233,9 @@ func (j *judge) got(c *claim, lease *core.Lease) {
 	if c.kind == core.Limited && beside >= limit {
 		j.breaks(c.key, "%s has it beside %d others", c.name, beside)
 	}
+	if c.ordered && beside+1 == c.limit {
+		j.checkOrder(c)
+	}
 	floor := c.fence
 	if c.kind == core.Exclusive {
 		floor = k.fence
@@ -239,6 +249,28 @@ func (j *judge) got(c *claim, lease *core.Lease) {
 		j.breaks(c.key, "%s has %v of its TTL of %v", c.name, left, c.ttl)
 	}
 	c.until = now.Add(left)
+}
+
+// checkOrder checks that c, which took the last permit, did not pass an earlier waiter.
+func (j *judge) checkOrder(c *claim) {
+	for _, other := range j.key(c.key).claims {
+		if other.lease == nil && c.asked.Sub(other.asked) > j.trip && j.well(other.asked) {
+			j.breaks(c.key, "%s got the last permit ahead of a waiter that came %v earlier", c.name, c.asked.Sub(other.asked))
+		}
+	}
+}
+
+// checkLossNoticed checks that a renewed lease ends within a third of its TTL after its key was
+// forced. A RedLock or a fallback may legitimately restore the key.
+func (j *judge) checkLossNoticed(c *claim) {
+	if !c.works() || !c.renew || c.most > 0 || c.redlock || c.fallback {
+		return
+	}
+	forced := j.truth.forced[c.key]
+	wasForced := j.truth.granted[c.lease.Owner()].Before(forced)
+	if wasForced && j.well(forced) && time.Since(forced) > c.ttl/3+j.slack() {
+		j.breaks(c.key, "%s still works %v after its key was forced", c.name, time.Since(forced))
+	}
 }
 
 // excused tells whether others may have the key beside c: the store was told to forget it, or has done so, or is away.
@@ -448,6 +480,7 @@ func (j *judge) look() {
 			k.held, k.free = false, later(k.free, now)
 		}
 		for _, c := range k.claims {
+			j.checkLossNoticed(c)
 			switch {
 			case c.holds():
 				k.held, k.free = true, later(k.free, now.Add(c.ttl/50)) // which the server's clock may need

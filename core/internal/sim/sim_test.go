@@ -118,6 +118,7 @@ var smallerWorlds = []func(c *config){
 	func(c *config) { c.users = min(c.users, 5) },
 	func(c *config) { c.users = min(c.users, 2) },
 	func(c *config) { c.users = 1 },
+	func(c *config) { c.badCallbacks = 0 },
 }
 
 // config is what a seed decides at first.
@@ -131,6 +132,7 @@ type config struct {
 	pause                     time.Duration // of users, at times
 	kinds, forces, bursts     float64       // how often something else is asked for than an exclusive lock
 	long                      float64       // how often a lease is held for long
+	badCallbacks              float64       // how often the Tracer or the logger panics; 0: there is no Tracer
 }
 
 func newConfig(r *rand.Rand, seed, smaller uint64) config {
@@ -155,6 +157,9 @@ func newConfig(r *rand.Rand, seed, smaller uint64) config {
 		if c.fallback || one(2) {
 			c.long = 0.3
 		}
+	}
+	if one(4) {
+		c.badCallbacks = 0.05
 	}
 	if c.fallback {
 		c.engines, c.keys = 2, 1 // it has to keep them apart

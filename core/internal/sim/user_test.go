@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,6 +27,7 @@ type ask struct {
 	kind      core.Kind
 	limit     int
 	fair      bool
+	ordered   bool // all callers of the key use one engine and the same options
 	wait, ttl time.Duration
 	renew     bool
 	most      time.Duration // WithMaxHold; 0: without
@@ -144,6 +146,8 @@ func (u *user) act() {
 		u.once(a)
 	case u.chance(0.05):
 		u.holdAll(a)
+	case !u.redlock && u.chance(u.kinds/50):
+		u.runWorkerPool()
 	case u.chance(u.bursts):
 		u.burst(a)
 	default:
@@ -236,6 +240,7 @@ func (u *user) work(c *claim) {
 		wait(u.about(c.ttl))
 	case u.chance(0.1):
 		u.extend(c, min(core.MaxTTL, u.about(20*c.ttl)))
+		wait(u.about(3 * c.ttl)) // a loss must be noticed although the deadline is far away
 	case u.chance(0.5):
 		for range 1 + u.rand.IntN(5) {
 			ttl := u.about(c.ttl)
@@ -297,6 +302,28 @@ func (u *user) burst(a ask) {
 	all.Wait()
 }
 
+// runWorkerPool has workers share a semaphore. Each asks again as soon as it has returned its
+// permit. The key is private to the engine, which must serve the workers in order of arrival.
+func (u *user) runWorkerPool() {
+	key := fmt.Sprintf("pool of %s%d", u.process.name, slices.Index(u.process.engines, u.locks))
+	a := ask{kind: core.Limited, limit: 2, wait: core.Forever, ttl: u.ttl, renew: true, ordered: true}
+
+	var workers sync.WaitGroup
+	for range 3 + u.rand.IntN(3) {
+		work := 2*u.judge.trip + u.about(10*time.Millisecond)
+		workers.Go(func() {
+			for range 3 {
+				c := u.claims(a)
+				if lease, err := c.Acquire(u.process.ctx, key); err == nil {
+					u.rest(work)
+					c.release(0, func() error { return lease.Release(u.process.ctx) })
+				}
+			}
+		})
+	}
+	workers.Wait()
+}
+
 // force takes a key from everybody.
 func (u *user) force(key string) {
 	u.judge.forces(u.process.ctx, key) // a fallback begins here
@@ -311,11 +338,15 @@ func (u *user) force(key string) {
 // once does something that is to be done once in keep.
 func (u *user) once(a ask) {
 	const keep = 20 * time.Second
+	const helperValue = 2
 	a = ask{key: fmt.Sprint("once", u.rand.IntN(2)), ttl: core.DefaultTTL, renew: true, wait: a.wait}
 	c := u.claims(a)
 	var r *run
-	_, err := core.Once(u.process.ctx, c, a.key, keep, func(context.Context) (int, error) {
+	value, err := core.Once(u.process.ctx, c, a.key, keep, func(ctx context.Context) (int, error) {
 		r = u.judge.runs(c.all[0])
+		if u.chance(0.3) { // a helper that uses Once on the same key
+			_, _ = core.Once(ctx, u.locks, a.key, keep, func(context.Context) (int, error) { return helperValue, nil })
+		}
 		u.rest(u.about(20 * time.Millisecond))
 		r.expires = time.Now().Add(keep - keep/50) // the answer may take long to come back
 		if u.chance(0.2) {
@@ -323,6 +354,9 @@ func (u *user) once(a ask) {
 		}
 		return 1, nil
 	})
+	if value == helperValue {
+		u.judge.report(a.key, "%s gets the value of a nested Once", u.name)
+	}
 	kept := time.Duration(0)
 	if r != nil && err == nil {
 		kept = keep

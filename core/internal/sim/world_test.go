@@ -102,7 +102,11 @@ func (w *world) start(name string) {
 		backend = newWitness(name, w.judge, fallback.Wrap(backend, fallback.WithLogger(silent)))
 	}
 	for range w.engines {
-		locks, err := core.New(backend, core.WithLogger(silent), core.WithLabel("the same, so that keys are handed on"))
+		opts := []core.Option{core.WithLogger(silent), core.WithLabel("the same, so that locks are handed off")}
+		if w.badCallbacks > 0 {
+			opts = append(opts, w.callbackOptions()...)
+		}
+		locks, err := core.New(backend, opts...)
 		if err != nil {
 			panic(err)
 		}
@@ -121,9 +125,9 @@ func (w *world) leftovers() {
 	for _, p := range w.alive {
 		for _, locks := range p.engines {
 			locks.Leases() // takes the mutex of what follows
-			for _, what := range []string{"lines", "cleanups"} {
-				w.left(p.name, what, reflect.ValueOf(locks).Elem().FieldByName(what))
-			}
+			engine := reflect.ValueOf(locks).Elem()
+			w.left(p.name, "keys", engine.FieldByName("keys"))
+			w.left(p.name, "timers", engine.FieldByName("schedule").Elem().FieldByName("entries"))
 		}
 	}
 	for _, p := range w.all {
