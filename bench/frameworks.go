@@ -91,7 +91,7 @@ func serveGRPC(locker core.Locker, _ int) func() {
 	}
 
 	order, info := wrapperspb.String("42"), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"}
-	pay := func(context.Context, any) (any, error) { return order, nil }
+	pay := grpc.UnaryHandler(func(context.Context, any) (any, error) { return order, nil })
 	return func() {
 		_, err := interceptor(context.Background(), order, info, pay)
 		check(err)
