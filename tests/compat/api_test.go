@@ -18,6 +18,44 @@ func TestAPI_SinceFormat2Release(t *testing.T) {
 	}
 }
 
+// TestAPI_SinceFormat1Release allows exactly the differences that docs/upgrading.md lists.
+func TestAPI_SinceFormat1Release(t *testing.T) {
+	t.Parallel()
+
+	changes := incompatibleChanges(t, extract(t, format1Release), repository(t))
+	documented := documentedDifferences(t)
+
+	var changed []string
+	for _, change := range changes {
+		name, _, _ := strings.Cut(strings.NewReplacer("(*", "", ")", "").Replace(change), ":")
+		changed = append(changed, name)
+		if !slices.Contains(documented, name) {
+			t.Errorf("not listed in docs/upgrading.md: %s", change)
+		}
+	}
+	for _, name := range documented {
+		if !slices.Contains(changed, name) {
+			t.Errorf("docs/upgrading.md lists %s, which has not changed", name)
+		}
+	}
+}
+
+// documentedDifferences returns the names in the first column of the table of API differences.
+func documentedDifferences(t *testing.T) []string {
+	t.Helper()
+
+	_, section, _ := strings.Cut(readFile(t, "../../docs/upgrading.md"), "\n### API differences\n")
+	section, _, _ = strings.Cut(section, "\n#")
+
+	var names []string
+	for line := range strings.Lines(section) {
+		if cells := strings.Split(line, "|"); len(cells) > 2 {
+			names = append(names, qualifiedName.FindAllString(cells[1], -1)...)
+		}
+	}
+	return names
+}
+
 // incompatibleChanges returns what apidiff reports as incompatible between two versions of the
 // repository, as sorted lines of the form "core.Name: removed".
 func incompatibleChanges(t *testing.T, oldDir, newDir string) []string {
@@ -98,8 +136,9 @@ func definition(pkg *types.Package, name string) *types.TypeName {
 }
 
 var (
-	identifier   = regexp.MustCompile(`\w+`)
-	ourQualifier = regexp.MustCompile(regexp.QuoteMeta(rootModule) + `/[\w/]+\.`)
+	qualifiedName = regexp.MustCompile(`\w+(\.\w+)+`)
+	identifier    = regexp.MustCompile(`\w+`)
+	ourQualifier  = regexp.MustCompile(regexp.QuoteMeta(rootModule) + `/[\w/]+\.`)
 )
 
 // subject returns the top-level name that a message is about: T for "(*T).M: removed".
