@@ -39,9 +39,11 @@
 //
 // If the key comes only from [Metadata], the stream is locked before the handler runs. Otherwise it
 // is locked inside the handler's first RecvMsg, which returns the rejection if there is one. The
-// client receives that rejection even if the handler ignores it. Work before the first RecvMsg is not
-// protected, and a handler that never receives runs without a lock. For server-streaming methods,
-// generated code receives the request before it calls the handler.
+// client receives that rejection even if the handler ignores it. After the first message the stream's
+// context has the lease and ends with it, even if the handler obtained it earlier.
+//
+// Work before the first RecvMsg is not protected, and a handler that never receives runs without a
+// lock. For server-streaming methods, generated code receives the request before it calls the handler.
 //
 // A stream that ends before its first message is rejected. A later message may omit the key, but one
 // with another key is rejected with INVALID_ARGUMENT.

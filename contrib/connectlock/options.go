@@ -62,9 +62,9 @@ func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(kee
 //
 // A context shows only its earliest deadline, so a shorter timeout of the client hides that of an
 // outer interceptor. connect also does not reveal who set a deadline. If the request has a timeout
-// header, the deadline counts as the server's only if it is earlier than that timeout by more than
-// half of the timeout, and by at least 500 ms, or by more than 5 s. To limit every handler exactly,
-// use [core.WithMaxHold].
+// header, a deadline counts as the server's only if it is earlier than that timeout by a margin:
+// half of the timeout, but at least 500 ms and at most 5 s. To limit every handler, use
+// [core.WithMaxHold].
 func WithDetached() Option { return newOption(rpc.WithDetached()) }
 
 // WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
