@@ -18,7 +18,7 @@ NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
 # The checks share their build flags, so that each package is compiled once. Inlining and DWARF are
 # off because they are two fifths of the compiler's work, and gin's MessagePack support because it
 # takes as long to compile as go-redis. Fewer garbage collections save another sixth.
-CHECKS := ci test conformance lint vet oldest
+CHECKS := ci test conformance lint vet oldest newest
 BUILD_FLAGS := -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
 USER_FLAGS := $(shell go env GOFLAGS)
 $(CHECKS): export GOFLAGS := $(if $(findstring nomsgpack,$(USER_FLAGS)),$(USER_FLAGS),$(USER_FLAGS) $(BUILD_FLAGS))
@@ -57,9 +57,9 @@ quick: ## Run the tests without the race detector; skips those whose server is n
 	@$(HISTORY_NOTICE)
 
 .PHONY: ci
-ci: ## Run what CI runs: test with MariaDB too, conformance, vet and lint
+ci: ## Run what CI runs: test with MariaDB too, conformance, newest, vet and lint
 	$(MAKE) test LATCHKIT_DATABASES=postgres,mariadb
-	$(MAKE) conformance vet lint
+	$(MAKE) conformance newest vet lint
 
 .PHONY: conformance
 conformance: servers ## Run the suite of core/locktest on every backend and topology
@@ -84,9 +84,18 @@ oldest-build:
 oldest-store: oldest-build
 	GOWORK=off go test -vet=off ./core/internal/redisstore -run '^Test(Server|Cluster|LostReplies|Hooks)'
 oldest-adapters: oldest-build
-	GOWORK=off go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./otellock
+	GOWORK=off go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./internal/admit/rpc ./otellock
 $(NESTED:%=oldest-%): oldest-%: oldest-build
 	cd $* && GOWORK=off go test -vet=off ./...
+
+# These versions need Go 1.26, so they have mod files of their own instead of being in the workspace.
+.PHONY: newest
+newest: servers ## Test with the newest versions of dependencies that need a newer Go
+ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
+	cd contrib/connectlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/connect-newest.mod .
+else
+	@echo 'SKIPPED: make newest needs Go 1.26' >&2
+endif
 
 .PHONY: test-servers
 test-servers: ## Test on other versions of Redis and Valkey, and through PgBouncer

@@ -83,7 +83,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis}
             exp_annotations:
               summary: '100% of the acquires by a on redis fail'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
       - {alertname: LatchkitAcquiresFail, eval_time: 30m, exp_alerts: []}
 
   - name: renewals fail, and a lock is lost; the first of each counts
@@ -98,7 +98,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, error_type: unavailable}
             exp_annotations:
               summary: 'Renewals by a on redis fail (unavailable)'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
       - {alertname: LatchkitRenewalsFail, eval_time: 30m, exp_alerts: []}
       - {alertname: LatchkitLockLost, eval_time: 12m, exp_alerts: []}
       - alertname: LatchkitLockLost
@@ -120,7 +120,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis, latchkit_reason: open}
             exp_annotations:
               summary: 'a grants locks without redis (open): they exclude callers in that process only'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
       - {alertname: LatchkitFallbackActive, eval_time: 20m, exp_alerts: []}
 
   - name: breaker open, then half-open, then closed
@@ -135,7 +135,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis, latchkit_node: 'n:1'}
             exp_annotations:
               summary: 'The breaker of a for redis n:1 is open'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
       - {alertname: LatchkitBreakerOpen, eval_time: 20m, exp_alerts: []}
 
   - name: breaker flapping
@@ -154,7 +154,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_node: 'n:1'}
             exp_annotations:
               summary: 'The breaker of a for redis n:1 opens repeatedly'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-away
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
 
   - name: clock off, behind as well as ahead
     interval: 1m
