@@ -126,6 +126,7 @@ func (r *RedLock) repair(ctx context.Context, n *nodeState, h driver.Hold, fence
 // rollBack releases h at the nodes that granted it or may still do so. If the vote was repeated,
 // that includes nodes which only an earlier vote reached.
 func (r *RedLock) rollBack(ctx context.Context, h driver.Hold, b *broadcast, repeated bool) {
+	r.ended.add(h.Note)
 	h.Turn = "" // the owner keeps its place in the wait queue
 	mayHold := func(err error) bool { return !isRefusal(err) && (repeated || !errors.Is(err, driver.ErrUnsent)) }
 

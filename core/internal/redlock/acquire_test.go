@@ -1,9 +1,12 @@
 package redlock
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -213,5 +216,49 @@ func TestAcquire_ReturnsResultOfMajority(t *testing.T) {
 				t.Fatalf("completed %v, with %q", busy.Completed, busy.Result)
 			}
 		}
+	})
+}
+
+// slowRelease is a node at which releases arrive late, if slow is set.
+type slowRelease struct {
+	Node
+	slow *atomic.Bool
+}
+
+func (s slowRelease) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+	if s.slow.Swap(false) {
+		time.Sleep(20 * time.Millisecond)
+	}
+	return s.Node.Release(ctx, h, after)
+}
+
+// Two released holds linger at one node each. Nobody holds the key, so a caller must get it even
+// though it loses the tie-break.
+func TestAcquire_NotRefusedByOwnPendingReleases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes := newNodes(3)
+		var slow [2]atomic.Bool
+		for i := range slow {
+			nodes[i] = slowRelease{nodes[i], &slow[i]}
+		}
+		r := enrolled(t, nodes)
+
+		for i := range slow {
+			h := hold("k")
+			h.Owner = "f" + h.Owner[1:]
+			if _, err := nodes[i].Acquire(t.Context(), withSignature(h)); err != nil {
+				t.Fatal(err)
+			}
+			slow[i].Store(true)
+			_, _ = r.Release(t.Context(), h, driver.After{})
+			synctest.Wait()
+		}
+
+		h := hold("k")
+		h.Owner = "0" + h.Owner[1:]
+		if _, err := r.Acquire(t.Context(), h); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(time.Second)
 	})
 }

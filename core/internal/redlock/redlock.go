@@ -58,6 +58,7 @@ type RedLock struct {
 
 	lastLostReply atomic.Int64 // when a node last failed to reply to an Acquire, in Unix nanoseconds
 	reporting     atomic.Bool  // reportClocks is running
+	ended         recentOwners // whose holds this process has released or rolled back
 
 	mu          sync.Mutex
 	maxFence    int64 // the largest fencing token that this process has handed out

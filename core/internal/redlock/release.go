@@ -19,6 +19,8 @@ func (r *RedLock) Release(ctx context.Context, h driver.Hold, after driver.After
 		return false, r.configErr
 	}
 	h = withSignature(h)
+	r.ended.add(h.Note)
+
 	completes := after.Keep > 0
 	keepUntil := time.Now().Add(after.Keep)
 

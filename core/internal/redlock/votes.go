@@ -144,20 +144,10 @@ func (v *votes) failure(h driver.Hold) error {
 		// The vote is split, so the key may be free soon. Only the contender with the most nodes
 		// votes again, with the signature as the tie-breaker. The others roll back.
 		busy.RetryAfter = min(untilMajority, v.nodeTimeout/10)
-		v.worthRetrying = cmp.Or(cmp.Compare(len(v.fences), rivalNodes), cmp.Compare(h.Note, rival.Note)) > 0
+		isStrongest := cmp.Or(cmp.Compare(len(v.fences), rivalNodes), cmp.Compare(h.Note, rival.Note)) > 0
+
+		// A hold that this process has ended is no contender. Its release is still on its way.
+		v.worthRetrying = isStrongest || v.ended.contains(rival.Note)
 	}
 	return &busy
 }
-
-// signatureDigits is how many of the owner's 32 digits a signature has.
-const signatureDigits = 8
-
-// withSignature puts the first digits of h's owner before its note. Refusals do not contain the
-// owner, so this is how the replies of several nodes are matched to one holder.
-func withSignature(h driver.Hold) driver.Hold {
-	h.Note = h.Owner[:signatureDigits] + "~" + h.Note
-	return h
-}
-
-func signature(note string) string        { return note[:min(signatureDigits+1, len(note))] }
-func withoutSignature(note string) string { return note[len(signature(note)):] }
