@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -13,9 +14,14 @@ import (
 
 // A RedLock lock is held while a majority of independent servers hold it.
 func ExampleRedLock() {
+	// In this example all servers are down.
+	refuse := func(context.Context, string, string) (net.Conn, error) {
+		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("connection refused")}
+	}
+
 	var nodes []redis.UniversalClient
-	for _, addr := range []string{"127.0.0.1:1", "127.0.0.1:2", "127.0.0.1:3"} { // nothing listens there
-		rdb := redis.NewClient(&redis.Options{Addr: addr, DialerRetries: 1})
+	for _, addr := range []string{"lock-a:6379", "lock-b:6379", "lock-c:6379"} {
+		rdb := redis.NewClient(&redis.Options{Addr: addr, DialerRetries: 1, Dialer: refuse})
 		defer rdb.Close()
 		nodes = append(nodes, rdb)
 	}

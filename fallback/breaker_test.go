@@ -11,7 +11,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
@@ -123,7 +122,7 @@ func TestBreaker_IgnoresShortGlitch(t *testing.T) {
 }
 
 func TestBreaker_StateIsKnownBeforeFirstLock(t *testing.T) {
-	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1"})
+	rdb := downRedis()
 	defer rdb.Close()
 	for _, store := range []core.Backend{newStore(), core.Redis(rdb)} {
 		wantState(t, engine(t, fallback.Wrap(store)), "", "closed")

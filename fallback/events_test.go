@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 
 	"github.com/sony/gobreaker/v2"
 
@@ -164,4 +166,33 @@ func TestCallbacks_BlockedOnDegradedDelaysNoLogLine(t *testing.T) {
 			t.Errorf("the recovery was not logged:\n%s", log.String())
 		}
 	})
+}
+
+// reporter is a backend that keeps its receivers for ever.
+type reporter struct {
+	core.Backend
+	receivers []func(any)
+}
+
+func (r *reporter) Report(notify func(any)) { r.receivers = append(r.receivers, notify) }
+
+func TestClose_FreesEngineOverSharedFallback(t *testing.T) {
+	t.Parallel()
+	shared := fallback.Wrap(&reporter{Backend: core.Local()})
+	locks, err := core.New(shared)
+	if err != nil {
+		t.Fatal(err)
+	}
+	release(t, acquire(t, locks, "k"))
+	if err := locks.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+
+	closed := weak.Make(locks)
+	for deadline := time.Now().Add(10 * time.Second); closed.Value() != nil; runtime.GC() {
+		if time.Now().After(deadline) {
+			t.Fatal("the closed engine is still reachable")
+		}
+	}
+	runtime.KeepAlive(shared)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"time"
 
@@ -17,7 +18,7 @@ import (
 
 // A service keeps locking within its own process while Redis is down.
 func ExampleWrap() {
-	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nothing listens there
+	rdb := downRedis()
 	defer rdb.Close()
 	locks, err := core.New(fallback.Wrap(core.Redis(rdb)))
 	if err != nil {
@@ -89,7 +90,7 @@ func ExampleWithLogger() {
 
 // Local locks begin 30 s into an outage, when the leases that Redis granted have expired.
 func ExampleWithDrain() {
-	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nothing listens there
+	rdb := downRedis()
 	defer rdb.Close()
 	locks, err := core.New(fallback.Wrap(core.Redis(rdb), fallback.WithDrain(30*time.Second), fallback.WithoutCarryOver()))
 	if err != nil {
@@ -131,7 +132,7 @@ func ExamplePolicy_String() {
 
 // acquireTwice requests the same lock twice while Redis is down.
 func acquireTwice(opt fallback.Option) {
-	rdb := redis.NewClient(&redis.Options{Addr: "127.0.0.1:1", DialerRetries: 1}) // nothing listens there
+	rdb := downRedis()
 	defer rdb.Close()
 	locks, err := core.New(fallback.Wrap(core.Redis(rdb), opt))
 	if err != nil {
@@ -147,4 +148,14 @@ func acquireTwice(opt fallback.Option) {
 		fmt.Printf("%s: %v\n", who, err)
 		defer lease.Release(ctx)
 	}
+}
+
+// downRedis returns a client whose connections are all refused.
+func downRedis() *redis.Client {
+	return redis.NewClient(&redis.Options{
+		DialerRetries: 1,
+		Dialer: func(context.Context, string, string) (net.Conn, error) {
+			return nil, &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("connection refused")}
+		},
+	})
 }

@@ -155,7 +155,7 @@ func TestRelease_PassesOnDroppedResult(t *testing.T) {
 		b := fallback.Wrap(struct {
 			dropsResults
 			driver.Sharded
-		}{dropsResults{c.store}, c})
+		}{dropsResults(c), c})
 		h := driver.Hold{Key: driver.Key{Name: "a1"}, Owner: driver.NewOwner(), TTL: time.Minute}
 		c.set("a", down)
 		if _, err := b.Acquire(t.Context(), h); err != nil {

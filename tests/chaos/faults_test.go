@@ -3,10 +3,12 @@ package chaos
 import (
 	"bytes"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
@@ -87,7 +89,7 @@ func commands(a *arena) {
 			a.mustRun("CONFIG", "SET", "maxclients", 10_000)
 		},
 		func() {
-			a.mustRun("REPLICAOF", "127.0.0.1", 1)
+			a.mustRun("REPLICAOF", "127.0.0.1", silentMaster(a.TB))
 			a.letFaultLast()
 			a.mustRun("REPLICAOF", "NO", "ONE")
 		},
@@ -241,4 +243,15 @@ func nodesAhead(a *arena) {
 		a.servers[i].SetClock("+31s")
 	}
 	a.letFaultLast()
+}
+
+// silentMaster returns the port of a listener that never replies. Its replicas receive nothing.
+func silentMaster(t testing.TB) int {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() })
+	return listener.Addr().(*net.TCPAddr).Port
 }

@@ -133,7 +133,7 @@ func TestRedis_BackupAfterDataLoss(t *testing.T) {
 	t.Parallel()
 	demoteAndPromote := func(t *testing.T, s *redistest.Server) {
 		rdb := s.Client()
-		rdb.Do(t.Context(), "REPLICAOF", "127.0.0.1", redistest.Port(t))
+		rdb.Do(t.Context(), "REPLICAOF", "127.0.0.1", silentMaster(t))
 		rdb.Do(t.Context(), "REPLICAOF", "NO", "ONE")
 	}
 	for name, loseData := range map[string]func(t *testing.T, s *redistest.Server){

@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"errors"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -95,4 +96,15 @@ func clients(servers []*redistest.Server) (all []redis.UniversalClient) {
 		all = append(all, s.Client())
 	}
 	return all
+}
+
+// silentMaster returns the port of a listener that never replies. Its replicas receive nothing.
+func silentMaster(t testing.TB) int {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = listener.Close() })
+	return listener.Addr().(*net.TCPAddr).Port
 }

@@ -177,7 +177,9 @@ func (p *pair) follow(s, whom *redistest.Server) {
 }
 
 // cutOff stops the replication to s.
-func (p *pair) cutOff(s *redistest.Server) { s.Client().Do(p.Context(), "REPLICAOF", "127.0.0.1", "1") }
+func (p *pair) cutOff(s *redistest.Server) {
+	s.Client().Do(p.Context(), "REPLICAOF", "127.0.0.1", silentMaster(p.T))
+}
 
 func (p *pair) promote(s *redistest.Server) { // as Sentinel does
 	s.Client().Do(p.Context(), "REPLICAOF", "NO", "ONE")
