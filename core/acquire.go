@@ -190,8 +190,8 @@ func (w *waiter) mayAttemptOnArrivalLocked(blocked bool) bool {
 	ks := w.key
 	switch {
 	case w.Fair:
-		// The backend orders fair waiters, so each must take its place there at once.
-		return true
+		// The backend orders fair waiters, so each takes its place there as soon as it may.
+		return w.class == classFair
 	case blocked, ks.exclusiveReleases > 0:
 		// The attempt would fail.
 		return false

@@ -1,34 +1,53 @@
 package core
 
-import "slices"
+import (
+	"iter"
+	"slices"
+)
 
 // maxWaiters limits the wait queue of one key in one process. The end of a longer queue would be
 // served too late to be useful.
 const maxWaiters = 16384
 
+// maxFairTickets limits the fair waiters of one key that this process keeps in the backend's queue.
+// Each costs three calls a second, and 10,000 of them would saturate a Redis server.
+const maxFairTickets = 1024
+
+// waiterClass says how a waiter is ordered.
+type waiterClass uint8
+
+const (
+	// Ordinary waiters are served in their local order of arrival. Usually only the first calls the
+	// backend, so that hundreds of waiters cost nothing while they sleep.
+	classOrdinary waiterClass = iota
+
+	// Fair waiters are ordered by the backend, so each of them makes its own calls.
+	classFair
+
+	// Fair waiters beyond maxFairTickets sleep, and become fair waiters in their order of arrival.
+	classBacklog
+)
+
 // waitQueue holds the local waiters of one key. It is guarded by Locks.mu.
-//
-// Ordinary waiters are served in their local order of arrival. Usually only the first calls the
-// backend, so that hundreds of waiters cost nothing while they sleep. Fair waiters are ordered by
-// the backend, so each of them makes its own calls.
 type waitQueue struct {
 	ordinary list[waiter]
-	fair     list[waiter]
-	index    *queueIndex // nil until a waiter has parked or taken a fair ticket
+	index    *queueIndex // nil until a waiter has parked or a fair one has arrived
 	lastSeq  uint64
 	size     int32
 }
 
-// queueIndex finds waiters without scanning the queue.
+// queueIndex is the part of a waitQueue that an uncontended key does not need.
 type queueIndex struct {
-	groups      []*waiterGroup // usually one; a key has few different limits
-	fairTickets map[string]*waiter
+	fair, backlog list[waiter]
+	fairCount     int
+	groups        []*waiterGroup // usually one; a key has few different limits
+	fairTickets   map[string]*waiter
 }
 
-// waiterGroup consists of the waiters with the same fairness and limit that have parked at least
+// waiterGroup consists of the waiters with the same class and limit that have parked at least
 // once.
 type waiterGroup struct {
-	fair   bool
+	class  waiterClass
 	limit  int
 	size   int
 	parked minHeap[*waiter] // the members that are parked now, earliest arrival first
@@ -40,6 +59,7 @@ type queueEntry struct {
 	seq         uint64       // the order of arrival
 	group       *waiterGroup // nil until it has parked
 	parkedIndex int32        // in group.parked
+	class       waiterClass
 }
 
 func (w *waiter) before(other *waiter) bool { return w.seq < other.seq }
@@ -48,33 +68,60 @@ func (w *waiter) heapIndex() *int32         { return &w.parkedIndex }
 // first returns the first ordinary waiter, or nil.
 func (q *waitQueue) first() *waiter { return q.ordinary.front() }
 
-func (q *waitQueue) listOf(w *waiter) *list[waiter] {
-	if w.Fair {
-		return &q.fair
+// all iterates over the waiters of one class in their order of arrival.
+func (q *waitQueue) all(class waiterClass) iter.Seq[*waiter] {
+	if class != classOrdinary && q.index == nil {
+		return new(list[waiter]).all()
 	}
-	return &q.ordinary
+	return q.listOf(class).all()
+}
+
+func (q *waitQueue) listOf(class waiterClass) *list[waiter] {
+	switch class {
+	case classFair:
+		return &q.index.fair
+	case classBacklog:
+		return &q.index.backlog
+	default:
+		return &q.ordinary
+	}
 }
 
 func (q *waitQueue) add(w *waiter) {
+	switch {
+	case !w.Fair:
+		w.class = classOrdinary
+	case q.ensureIndex().fairCount < maxFairTickets:
+		w.class = classFair
+		q.index.fairCount++
+	default:
+		w.class = classBacklog
+	}
 	q.size++
+	q.pushBack(w)
+}
+
+func (q *waitQueue) pushBack(w *waiter) {
 	q.lastSeq++
 	w.seq = q.lastSeq
-	q.listOf(w).pushBack(&w.node, w)
+	q.listOf(w.class).pushBack(&w.node, w)
 }
 
 // moveToBack treats w, which must not be parked, as if it had just arrived.
 func (q *waitQueue) moveToBack(w *waiter) {
-	q.listOf(w).remove(&w.node)
-	q.size--
-	q.add(w)
+	q.listOf(w.class).remove(&w.node)
+	q.pushBack(w)
 }
 
 func (q *waitQueue) remove(w *waiter) {
 	q.unpark(w)
-	q.listOf(w).remove(&w.node)
+	q.listOf(w.class).remove(&w.node)
 	q.size--
 
-	if w.Fair && q.index != nil {
+	if w.class == classFair {
+		q.index.fairCount--
+	}
+	if w.Fair {
 		delete(q.index.fairTickets, w.Turn)
 	}
 	if g := w.group; g != nil {
@@ -120,12 +167,12 @@ func (q *waitQueue) unpark(w *waiter) {
 func (q *waitQueue) groupFor(w *waiter) *waiterGroup {
 	index := q.ensureIndex()
 	for _, g := range index.groups {
-		if g.fair == w.Fair && g.limit == w.Limit {
+		if g.class == w.class && g.limit == w.Limit {
 			return g
 		}
 	}
 
-	g := &waiterGroup{fair: w.Fair, limit: w.Limit}
+	g := &waiterGroup{class: w.class, limit: w.Limit}
 	index.groups = append(index.groups, g)
 	return g
 }
@@ -143,7 +190,7 @@ func (q *waitQueue) oldestParked(matches func(*waiterGroup) bool) *waiter {
 
 // hasWaitedWithLimit reports whether an ordinary waiter with at least this limit has had to wait.
 func (q *waitQueue) hasWaitedWithLimit(limit int) bool {
-	return slices.ContainsFunc(q.groups(), func(g *waiterGroup) bool { return !g.fair && g.limit >= limit })
+	return slices.ContainsFunc(q.groups(), func(g *waiterGroup) bool { return g.class == classOrdinary && g.limit >= limit })
 }
 
 // indexTicket makes a fair waiter findable by its ticket.

@@ -207,8 +207,12 @@ func (w *waiter) failLocked(err error) transition {
 }
 
 func (w *waiter) leaveQueueLocked() {
-	if w.wait > 0 {
-		w.key.queue.remove(w)
-		w.locks.schedule.Remove(w)
+	if w.wait == 0 {
+		return
+	}
+	w.key.queue.remove(w)
+	w.locks.schedule.Remove(w)
+	if w.class == classFair {
+		w.key.promoteBacklogLocked()
 	}
 }

@@ -81,9 +81,9 @@ func (locks *Locks) Waiting() []WaitingKey {
 // describeWaitersLocked leaves out the waiters that are still on their first attempt.
 func (ks *keyState) describeWaitersLocked() WaitingKey {
 	var earliest []*waiter
-	for _, queue := range []*list[waiter]{&ks.queue.ordinary, &ks.queue.fair} {
+	for _, class := range []waiterClass{classOrdinary, classFair} { // the backlog is behind these
 		limit := len(earliest) + driver.MostInLine
-		for w := range queue.all() {
+		for w := range ks.queue.all(class) {
 			if len(earliest) == limit {
 				break
 			}
@@ -95,7 +95,7 @@ func (ks *keyState) describeWaitersLocked() WaitingKey {
 	if len(earliest) == 0 {
 		return WaitingKey{}
 	}
-	slices.SortFunc(earliest, func(a, b *waiter) int { return cmp.Compare(a.seq, b.seq) })
+	slices.SortFunc(earliest, func(a, b *waiter) int { return cmp.Or(a.arrived.Compare(b.arrived), cmp.Compare(a.seq, b.seq)) })
 
 	waiting := WaitingKey{Key: ks.key.Name, Since: earliest[0].arrived}
 	for _, g := range ks.queue.groups() {

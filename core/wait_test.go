@@ -65,7 +65,7 @@ func TestWait_BacksOffInAnOutage(t *testing.T) {
 	}{
 		"one key":   {1, 1, 2, nil},
 		"many keys": {5000, 5000, 3000, nil},
-		"fair":      {1, 5000, 3000, core.WithFair()},
+		"fair":      {1, 1000, 1500, core.WithFair()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -190,6 +190,45 @@ func TestFair_ReleaseWakesOneWaiter(t *testing.T) {
 		wg.Wait()
 		if n := attempts.Load(); n > 6*waiters {
 			t.Errorf("%d attempts for %d permits", n, waiters)
+		}
+	})
+}
+
+// Waiters beyond the backend's share of the queue cost nothing, and keep their order.
+func TestFair_LongQueue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int32
+		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
+			attempts.Add(1)
+			return nil
+		}}, core.WithFair(), core.WithWait(time.Minute))
+		holder := acquire(t, locks, "k")
+
+		const waiters = 2500
+		var served []int // guarded by the lock
+		var wg sync.WaitGroup
+		for i := range waiters {
+			wg.Go(func() {
+				lease := acquire(t, locks, "k")
+				served = append(served, i)
+				time.Sleep(time.Microsecond)
+				release(t, lease)
+			})
+			synctest.Wait()
+		}
+
+		attempts.Store(0)
+		time.Sleep(time.Second)
+		if n, waiting := attempts.Load(), locks.Waiting()[0].Count; n > 3500 || waiting != waiters {
+			t.Errorf("%d heartbeats in a second for %d waiters", n, waiting)
+		}
+		_, err := locks.Acquire(t.Context(), "k", core.WithWait(time.Millisecond))
+		wantErr(t, err, core.ErrNotAcquired)
+
+		release(t, holder)
+		wg.Wait()
+		if len(served) != waiters || !slices.IsSorted(served) {
+			t.Errorf("%d waiters were served; in order: %v", len(served), slices.IsSorted(served))
 		}
 	})
 }

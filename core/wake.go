@@ -35,7 +35,7 @@ func (w *waiter) parkLocked(heartbeat time.Duration) {
 	w.traceParkLocked()
 
 	timers := w.locks.schedule
-	if w.Fair && heartbeat < w.wait-time.Since(w.arrived) {
+	if w.class == classFair && heartbeat < w.wait-time.Since(w.arrived) {
 		timers.Set(w, time.Now().Add(heartbeat))
 	} else if w.wait != Forever {
 		timers.Set(w, w.arrived.Add(w.wait))
@@ -109,27 +109,27 @@ func (ks *keyState) wakeFirstLocked() {
 func (ks *keyState) wakeMoreLocked() {
 	// The first waiter always tries. The others try only if there could be a permit for everyone
 	// ahead of them as well, because they would otherwise race those waiters for it.
-	ks.fanOutLocked(false, func(w *waiter) bool { return w == ks.queue.first() || w.mayHaveRoomLocked() })
+	ks.fanOutLocked(classOrdinary, func(w *waiter) bool { return w == ks.queue.first() || w.mayHaveRoomLocked() })
 }
 
 // wakeMoreFairLocked wakes more fair waiters after a fair grant in a mode that they can share. This
 // only saves round trips: the backend wakes fair waiters too, but one at a time.
 func (ks *keyState) wakeMoreFairLocked(kind Kind) {
-	ks.fanOutLocked(true, func(w *waiter) bool { return w.Kind == kind && w.mayHaveRoomLocked() })
+	ks.fanOutLocked(classFair, func(w *waiter) bool { return w.Kind == kind && w.mayHaveRoomLocked() })
 }
 
 // wakeForResultLocked wakes more ordinary waiters to learn that the key is completed.
 func (ks *keyState) wakeForResultLocked() {
-	ks.fanOutLocked(false, func(*waiter) bool { return true })
+	ks.fanOutLocked(classOrdinary, func(*waiter) bool { return true })
 }
 
 // fanOutLocked wakes up to wakeFanOut parked waiters in order, and stops at one that is not ready.
-func (ks *keyState) fanOutLocked(fair bool, ready func(*waiter) bool) {
+func (ks *keyState) fanOutLocked(class waiterClass, ready func(*waiter) bool) {
 	if !ks.beginWakeLocked() {
 		return
 	}
 	for range wakeFanOut {
-		w := ks.queue.oldestParked(func(g *waiterGroup) bool { return g.fair == fair })
+		w := ks.queue.oldestParked(func(g *waiterGroup) bool { return g.class == class })
 		if w == nil || !ready(w) {
 			return
 		}
@@ -145,8 +145,26 @@ func (w *waiter) mayHaveRoomLocked() bool {
 // wakeLargerLimitLocked is called when there was no permit under limit. It wakes the first waiter
 // with a larger limit, which would otherwise be stuck behind a waiter that cannot succeed.
 func (ks *keyState) wakeLargerLimitLocked(limit int) {
-	if w := ks.queue.oldestParked(func(g *waiterGroup) bool { return g.limit > limit }); w != nil {
+	hasLargerLimit := func(g *waiterGroup) bool { return g.limit > limit && g.class != classBacklog }
+	if w := ks.queue.oldestParked(hasLargerLimit); w != nil {
 		w.wakeLocked()
+	}
+}
+
+// promoteBacklogLocked lets the first waiter of the backlog take the place of a fair waiter that
+// has left.
+func (ks *keyState) promoteBacklogLocked() {
+	w := ks.queue.listOf(classBacklog).front()
+	if w == nil || ks.locks.state != engineOpen {
+		return
+	}
+
+	wasParked := w.state == parked
+	ks.queue.remove(w)
+	ks.queue.add(w)
+	if wasParked {
+		w.startAttemptLocked()
+		w.wakeup <- transition{step: stepAttempt}
 	}
 }
 
@@ -157,7 +175,7 @@ func (ks *keyState) handleWakeup(ticket string) {
 	defer ks.locks.unlock()
 
 	if ticket == "" {
-		for w := range ks.queue.fair.all() {
+		for w := range ks.queue.all(classFair) {
 			ks.generations.wakeups++
 			w.wakeLocked()
 		}
@@ -266,7 +284,7 @@ const (
 func (ks *keyState) outageBackoffLocked() time.Duration {
 	retriers := len(ks.locks.keys)
 	if ks.queue.index != nil {
-		retriers += len(ks.queue.index.fairTickets)
+		retriers += ks.queue.index.fairCount
 	}
 	limit := min(max(usualOutageBackoff, time.Duration(retriers)*retrySpacing), maxOutageBackoff)
 
