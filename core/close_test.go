@@ -23,8 +23,8 @@ func (s slow) Release(ctx context.Context, h driver.Hold, after driver.After) (b
 	return s.Backend.Release(ctx, h, after)
 }
 
-// A process that closes its engine and then exits must not take a release with it that is under way.
-func TestCloseWaitsForReleases(t *testing.T) {
+// A process that exits after Close must not lose a release that is in flight.
+func TestClose_WaitsForReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		locks, err := core.New(slow{store})
@@ -52,9 +52,8 @@ func TestCloseWaitsForReleases(t *testing.T) {
 	})
 }
 
-// A caller has left while his question was under way. The program may end after Close, and then nobody would take back what the
-// store answers.
-func TestCloseTakesBackWhatIsUnderWay(t *testing.T) {
+// A caller has abandoned its attempt. After Close, nothing would be left to roll it back.
+func TestClose_RollsBackAbandonedAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Int32
 		asked := make(chan struct{}, 1)
@@ -81,8 +80,7 @@ func TestCloseTakesBackWhatIsUnderWay(t *testing.T) {
 	})
 }
 
-// A waiter whose question is under way when the engine is closed is told the same as those who sleep.
-func TestCloseTellsWhoeverWaits(t *testing.T) {
+func TestClose_FailsAnAttemptingWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		defer acquire(t, newLocks(t, store), "order:42").Release(context.Background())
@@ -101,8 +99,7 @@ func TestCloseTellsWhoeverWaits(t *testing.T) {
 	})
 }
 
-// Two parts of a program may close the engine at the same time.
-func TestCloseTwiceAtOnce(t *testing.T) {
+func TestClose_Concurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, slow{core.Local()})
 		lease := acquire(t, locks, "order:42")
@@ -120,8 +117,8 @@ func TestCloseTwiceAtOnce(t *testing.T) {
 	})
 }
 
-// A program that is stopped while Redis hangs ends when it was told to, and has 2 s more for what is to be freed.
-func TestCloseEndsWhileTheStoreHangs(t *testing.T) {
+// Close returns at its deadline, plus 2 s for freeing the remaining locks.
+func TestClose_WhileTheBackendHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
 			if call == "acquire" {
@@ -143,7 +140,7 @@ func TestCloseEndsWhileTheStoreHangs(t *testing.T) {
 	})
 }
 
-// watched is a Backend that is slow to end a subscription, and tells whether it was closed before.
+// watched is a Backend that is slow to stop a watch, and records whether it was closed before that.
 type watched struct {
 	core.Backend
 	stopped, early atomic.Bool
@@ -163,8 +160,8 @@ func (w *watched) Close() error {
 	return w.Backend.Close()
 }
 
-// A store that is closed while somebody listens would go on listening, on a client that its user closes next.
-func TestCloseEndsSubscriptionsFirst(t *testing.T) {
+// A backend that is closed while it has a watch would keep using a client that is closed next.
+func TestClose_StopsWatchesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &watched{Backend: core.Local()}
 		other, err := core.New(store.Backend)
@@ -183,19 +180,19 @@ func TestCloseEndsSubscriptionsFirst(t *testing.T) {
 		go func() { _, _ = locks.Acquire(ctx, "k", core.WithWait(core.Forever)) }()
 		synctest.Wait()
 		leave()
-		synctest.Wait() // he ends the subscription
+		synctest.Wait() // the waiter is now stopping the watch
 		if err := locks.Close(t.Context()); err != nil {
 			t.Error(err)
 		}
 		if store.early.Load() {
-			t.Error("the store was closed before the subscription had ended")
+			t.Error("the backend was closed before the subscription had ended")
 		}
 		_ = lease.Release(t.Context())
 	})
 }
 
-// A handler hangs when the engine is closed. WithMaxHold still ends what it holds, so Close ends, and others get the key.
-func TestCloseLeavesWithMaxHoldItsWord(t *testing.T) {
+// A handler hangs during Close. WithMaxHold still stops its renewal, so Close returns.
+func TestClose_RespectsMaxHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		locks := newLocks(t, store, core.WithTTL(3*time.Second))

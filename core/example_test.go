@@ -68,7 +68,7 @@ func ExampleLocks_Acquire() {
 	lease, _ := locks.Acquire(ctx, "sku:7")
 	time.AfterFunc(50*time.Millisecond, func() { lease.Release(ctx) })
 
-	_, err := locks.Acquire(ctx, "sku:7") // fails fast unless told to wait
+	_, err := locks.Acquire(ctx, "sku:7") // fails fast by default
 	var busy *core.NotAcquiredError
 	fmt.Println(errors.As(err, &busy), busy.Key, busy.RetryAfter > 0)
 
@@ -83,7 +83,7 @@ func ExampleLocks_Acquire() {
 func ExampleLocks_Acquire_reentry() {
 	locks, ctx := newLocal(), context.Background()
 	outer, _ := locks.Acquire(ctx, "order:42")
-	inner, err := locks.Acquire(outer.Context(), "order:42") // under the lease's context: counted, not blocked
+	inner, err := locks.Acquire(outer.Context(), "order:42") // under the lease's context: reentrant
 	fmt.Println(err, inner.Fence() == outer.Fence())
 	fmt.Println(inner.Release(ctx), outer.Release(ctx))
 	// Output:
@@ -94,7 +94,7 @@ func ExampleLocks_Acquire_reentry() {
 func ExampleLocks_Close() {
 	locks, ctx := newLocal(), context.Background()
 	lease, _ := locks.Acquire(ctx, "order:42")
-	context.AfterFunc(lease.Context(), func() { lease.Release(ctx) }) // the holder is told to finish
+	context.AfterFunc(lease.Context(), func() { lease.Release(ctx) }) // the holder finishes when its context ends
 	fmt.Println(locks.Close(ctx))
 	_, err := locks.Acquire(ctx, "order:42")
 	fmt.Println(err)
@@ -151,7 +151,7 @@ func ExampleLocks_Losses() {
 
 func ExampleLease_Fence() {
 	locks, ctx := newLocal(), context.Background()
-	var newest int64 // what a table remembers beside the row
+	var newest int64 // the largest token that the database has recorded
 	write := func(lease *core.Lease) bool {
 		if lease.Fence() < newest {
 			return false
@@ -175,7 +175,7 @@ func ExampleLease_Extend() {
 func ExampleLease_ReleaseAfter() {
 	locks, ctx := newLocal(), context.Background()
 	lease, _ := locks.Acquire(ctx, "order:42")
-	lease.ReleaseAfter(ctx, time.Minute) // done; repetitions are turned away for a minute
+	lease.ReleaseAfter(ctx, time.Minute) // duplicates are rejected for a minute
 	_, err := locks.Acquire(ctx, "order:42")
 	var busy *core.NotAcquiredError
 	fmt.Println(errors.As(err, &busy), busy.Completed)
@@ -207,7 +207,7 @@ func ExampleJoinKey() {
 	// false
 }
 
-// newLocal returns an engine in memory, which an example need not close.
+// newLocal returns an in-memory engine, which an example need not close.
 func newLocal() *core.Locks {
 	locks, err := core.New(core.Local())
 	if err != nil {

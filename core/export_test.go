@@ -28,7 +28,7 @@ func export(t testing.TB, lease *core.Lease) string {
 	return token
 }
 
-// called is the context of a call that came with token.
+// called returns the context of an incoming call that carries token.
 func called(t testing.TB, token string) context.Context {
 	return core.ContextWithOwner(t.Context(), secret, token)
 }
@@ -44,7 +44,7 @@ func free(t testing.TB, l core.Locker, key string) bool {
 	return err == nil
 }
 
-func TestOwnerTakesPartAcrossProcesses(t *testing.T) {
+func TestExport_JoinsAcrossProcesses(t *testing.T) {
 	oneStore(t, func(t *testing.T, b core.Backend) {
 		caller, callee, third, stranger := newLocks(t, b), newLocks(t, b), newLocks(t, b), newLocks(t, b)
 		for name, first := range map[string]string{"the inner first": "inner", "the outer first": "outer"} {
@@ -61,7 +61,7 @@ func TestOwnerTakesPartAcrossProcesses(t *testing.T) {
 			if inner.Fence() != outer.Fence() || inner.Owner() == outer.Owner() {
 				t.Errorf("%s: fence %d inside %d", name, inner.Fence(), outer.Fence())
 			}
-			// And on to a third, from a lease or from the token alone.
+			// A third process joins too, through a lease or through the token alone.
 			for _, tokens := range [][]string{core.ExportOwners(inner.Context(), secret, time.Minute),
 				core.ExportOwners(ctx, secret, time.Minute)} {
 				if len(tokens) != 1 {
@@ -113,7 +113,7 @@ func TestOwnerTakesPartAcrossProcesses(t *testing.T) {
 	})
 }
 
-func TestOwnerKeepsTheKeyForWhoIsLeft(t *testing.T) {
+func TestExport_SurvivorKeepsTheKey(t *testing.T) {
 	oneStore(t, func(t *testing.T, b core.Backend) {
 		caller, callee, stranger := newLocks(t, b), newLocks(t, b), newLocks(t, b)
 		// The caller dies; the callee renews, and goes on.
@@ -145,10 +145,10 @@ func TestOwnerKeepsTheKeyForWhoIsLeft(t *testing.T) {
 	})
 }
 
-func TestOwnerAndKinds(t *testing.T) {
+func TestExport_LockModes(t *testing.T) {
 	oneStore(t, func(t *testing.T, b core.Backend) {
 		caller, callee, writer := newLocks(t, b), newLocks(t, b), newLocks(t, b)
-		// A reader calls another, while a writer waits: the two readers must not wait for him.
+		// A reader calls another while a writer waits. The second reader must not wait for the writer.
 		reader := acquire(t, caller, "k", core.WithShared())
 		got := make(chan *core.Lease)
 		go func() {
@@ -190,8 +190,8 @@ func TestOwnerAndKinds(t *testing.T) {
 	})
 }
 
-// Neither knows of holders beside the first. The holder learns that, and not the service that he calls.
-func TestNoOwnerLeavesARedLock(t *testing.T) {
+// These backends cannot share a hold. The caller gets the error, not the service that it calls.
+func TestExport_UnsupportedBackends(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	nodes := []redis.UniversalClient{servers[0].Client(), servers[1].Client(), servers[2].Client()}
 	for _, b := range []core.Backend{core.Timestamp(nodes[0]), core.RedLock(nodes)} {
@@ -202,7 +202,7 @@ func TestNoOwnerLeavesARedLock(t *testing.T) {
 	}
 }
 
-func TestOwnerThatIsNotGenuineIsIgnored(t *testing.T) {
+func TestToken_ForgeriesAreIgnored(t *testing.T) {
 	b := core.Local()
 	caller, callee := newLocks(t, b), newLocks(t, b)
 	lease := acquire(t, caller, "k")
@@ -260,8 +260,7 @@ func TestOwnerThatIsNotGenuineIsIgnored(t *testing.T) {
 	}
 }
 
-// A token goes through others' hands: it shows neither the key nor the owner.
-func TestOwnerTokenShowsNothing(t *testing.T) {
+func TestToken_RevealsNeitherKeyNorOwner(t *testing.T) {
 	lease := acquire(t, newLocks(t, core.Local()), "order:42")
 	defer lease.Release(t.Context())
 	token := export(t, lease)
@@ -276,12 +275,12 @@ func TestOwnerTokenShowsNothing(t *testing.T) {
 		}
 	}
 	if token == export(t, lease) {
-		t.Error("two tokens are the same, and so tell that it is the same lock")
+		t.Error("two tokens are the same, which reveals that they are for the same lock")
 	}
 }
 
-// A token for a call ends with the lease, and 5 s more, for clocks differ. What it was given for goes on.
-func TestOwnerTokenEndsWithTheLease(t *testing.T) {
+// A token expires 5 s after the lease's deadline. A call that arrived in time goes on.
+func TestToken_ExpiresWithTheLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := core.Local()
 		caller, callee := newLocks(t, b), newLocks(t, b)
@@ -316,8 +315,7 @@ func TestOwnerTokenEndsWithTheLease(t *testing.T) {
 	})
 }
 
-// Whoever sends a token on says for how long it is good.
-func TestOwnerTokenThatIsSentOn(t *testing.T) {
+func TestToken_ForwardedHasItsOwnExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lease := acquire(t, newLocks(t, core.Local()), "k", core.WithTTL(time.Hour))
 		defer lease.Release(t.Context())
@@ -355,9 +353,9 @@ func FuzzOwnerToken(f *testing.F) {
 	})
 }
 
-// The store has forgotten a hold. Those who took part in it are told before the next comes into their process, and so is a holder
-// before one who takes part in the next hold.
-func TestWhoTakesPartIsToldBeforeTheNextComesIn(t *testing.T) {
+// The backend has lost a hold. Leases that joined it end before the next holder in their process
+// starts, and a holder ends before a lease that joins the next hold starts.
+func TestExport_LossCancelsBeforeTheNextHolder(t *testing.T) {
 	oneStore(t, func(t *testing.T, b core.Backend) {
 		caller, callee := newLocks(t, b), newLocks(t, b)
 		takePart := func() (outer, part *core.Lease) {

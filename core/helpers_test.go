@@ -64,7 +64,7 @@ func eventually(t testing.TB, limit time.Duration, what string, ok func() bool) 
 	}
 }
 
-// bent is a Backend of which a test can bend each call: bend may do what it likes before, and its error is the answer.
+// bent is a Backend with a hook. bend runs before each call, and its error replaces the call.
 type bent struct {
 	core.Backend
 	bend func(call string, h driver.Hold) error
@@ -98,7 +98,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// as returns a client for a user with these rights only.
+// as returns a client for a Redis user that has only these ACL rules.
 func as(t *testing.T, s *redistest.Server, rules ...string) *redis.Client {
 	t.Helper()
 	s.SetUser("user", append([]string{"reset", "on", ">pass"}, rules...)...)

@@ -9,7 +9,7 @@ import (
 
 const module = "github.com/latchkit/latchkit/"
 
-// Imports point down only: the engine knows no framework, no OpenTelemetry and no breaker, and a store knows nothing of the engine.
+// The engine imports no framework, OpenTelemetry or breaker, and no backend imports the engine.
 func TestImportsPointDown(t *testing.T) {
 	stores, err := filepath.Glob("internal/*")
 	if err != nil || len(stores) == 0 {

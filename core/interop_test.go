@@ -14,8 +14,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// plainLock is what redsync, redislock and many a service of its own do: a random string with a TTL, and a script that
-// compares before it deletes. bench/ has the same with the libraries themselves.
+// plainLock is the protocol of redsync, redislock and many in-house locks: a random string with a TTL,
+// and a script that compares before it deletes. bench/ tests against the libraries themselves.
 type plainLock struct {
 	rdb   redis.Scripter
 	cmd   redis.Cmdable
@@ -34,7 +34,7 @@ func (p *plainLock) release(ctx context.Context) (bool, error) {
 	return n == 1, err
 }
 
-func TestOthersAreExcludedAndExclude(t *testing.T) {
+func TestInterop_MutualExclusionWithPlainLocks(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	rdb := redistest.Start(t).Client()
@@ -52,7 +52,7 @@ func TestOthersAreExcludedAndExclude(t *testing.T) {
 		t.Errorf("%+v, %v", info, err)
 	}
 
-	// Their release is told to nobody, and is noticed all the same.
+	// Their release sends no wake-up, and is noticed by polling.
 	var lease *core.Lease
 	var began time.Time
 	for kind, opts := range map[string][]core.Option{"shared": {core.WithShared()}, "limited": {core.WithLimit(3)}, "fair": {core.WithFair()}, "": nil} {
@@ -94,16 +94,16 @@ func TestOthersAreExcludedAndExclude(t *testing.T) {
 	}
 	release(t, lease)
 
-	// They crash: their TTL is ours to wait for, and no longer.
+	// They crash. We wait for their TTL and no longer.
 	if got, err := theirs.try(ctx, 300*time.Millisecond); !got || err != nil {
 		t.Fatal(got, err)
 	}
 	began = time.Now()
 	lease = acquire(t, locks, "k", core.WithWait(10*time.Second))
 	if took := time.Since(began); took > 600*time.Millisecond {
-		t.Errorf("their lock of 300 ms kept us out for %v", took)
+		t.Errorf("their lock of 300 ms blocked us for %v", took)
 	}
-	// We crash, so to say: their takeover is our loss, and theirs stays.
+	// Our lease expires and they take over. Our late release must not free their lock.
 	must(t, rdb.Del(ctx, "k").Err())
 	if got, err := theirs.try(ctx, time.Minute); !got || err != nil {
 		t.Fatal(got, err)
@@ -114,8 +114,8 @@ func TestOthersAreExcludedAndExclude(t *testing.T) {
 	}
 }
 
-// Both in a crowd: what the lock guards stays exact.
-func TestCrowdWithOthers(t *testing.T) {
+// Both kinds of client contend for one lock, and the counter that it guards stays exact.
+func TestInterop_ContendedCounter(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.PoolSize = 40 })
@@ -166,7 +166,7 @@ func TestCrowdWithOthers(t *testing.T) {
 	}
 }
 
-// bump adds one to the counter in two steps, so that two at once are seen.
+// bump increments the counter in two steps, so that concurrent holders lose an update.
 func bump(ctx context.Context, rdb redis.Cmdable) error {
 	n, err := rdb.Get(ctx, "counter").Int()
 	if err != nil && err != redis.Nil {

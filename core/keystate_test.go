@@ -14,7 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// away returns a Local that is d away.
+// away returns a Local with a latency of d.
 func away(d time.Duration) bent {
 	return bent{core.Local(), func(string, driver.Hold) error {
 		time.Sleep(d)
@@ -22,8 +22,8 @@ func away(d time.Duration) bent {
 	}}
 }
 
-// Readers come and go all the time, so one of them is always on its way back. One who may wait gets in like those who may not.
-func TestWaitingReaderGetsInBesideOthers(t *testing.T) {
+// Readers come and go constantly, so a release is always in flight. That does not block a waiter.
+func TestShared_WaiterEntersBesideBusyReaders(t *testing.T) {
 	locks := newLocks(t, away(time.Millisecond))
 	var readers sync.WaitGroup
 	defer readers.Wait()
@@ -43,8 +43,8 @@ func TestWaitingReaderGetsInBesideOthers(t *testing.T) {
 	}
 }
 
-// A thousand readers wait for a writer. When it has gone they do not come in two by two.
-func TestManyComeInAtOnce(t *testing.T) {
+// A thousand readers wait for a writer. Afterwards they do not take one round trip each.
+func TestShared_WaitersEnterInFewRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, away(time.Millisecond))
 		writer := acquire(t, locks, "order:42")
@@ -57,13 +57,13 @@ func TestManyComeInAtOnce(t *testing.T) {
 		began := time.Now()
 		readers.Wait()
 		if took := time.Since(began); took > 50*time.Millisecond {
-			t.Errorf("1,000 readers, 1 ms away, took %v", took)
+			t.Errorf("1,000 readers, with 1 ms of latency, took %v", took)
 		}
 	})
 }
 
-// The store hangs under a key in constant use. Nobody has it then, and who waits is told that nothing is known.
-func TestAHangUnderABusyKeyIsNoHolder(t *testing.T) {
+// The backend hangs while a key is in constant use. Nobody holds it then, so it is not busy.
+func TestWait_HangUnderABusyKeyIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hangs atomic.Bool
 		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
@@ -97,8 +97,7 @@ func TestAHangUnderABusyKeyIsNoHolder(t *testing.T) {
 	})
 }
 
-// Who gives up on a store that hangs is told that it has not answered, whether he gives up by his wait or by his deadline.
-func TestADeadlineInAHangTellsOfIt(t *testing.T) {
+func TestAcquire_DeadlineInAHangIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var back atomic.Bool
 		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
@@ -119,8 +118,7 @@ func TestADeadlineInAHangTellsOfIt(t *testing.T) {
 	})
 }
 
-// What an outage left to say is no answer to who comes later, and finds the key held.
-func TestPastOutageIsNotTheReasonOfALaterWait(t *testing.T) {
+func TestWait_IgnoresAPastOutage(t *testing.T) {
 	var calls atomic.Int32
 	locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
 		if call == "acquire" && calls.Add(1) == 1 {
@@ -134,7 +132,7 @@ func TestPastOutageIsNotTheReasonOfALaterWait(t *testing.T) {
 	wantErr(t, err, core.ErrNotAcquired)
 }
 
-func TestLossIsToldToAllWhoReentered(t *testing.T) {
+func TestLoss_EndsReentrantLeases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, core.Local())
 		outer := acquire(t, locks, "order:42", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
@@ -146,8 +144,8 @@ func TestLossIsToldToAllWhoReentered(t *testing.T) {
 	})
 }
 
-// The lease ran out while the store was away. Its answer is kept from then on, though the store does not have it yet.
-func TestLateAnswerIsKeptInThisProcess(t *testing.T) {
+// The lease has expired and the backend is unavailable. Local callers get the result anyway.
+func TestComplete_AfterLossIsKnownLocally(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var full atomic.Bool
 		released := make(chan struct{}, 100)
@@ -171,13 +169,13 @@ func TestLateAnswerIsKeptInThisProcess(t *testing.T) {
 		_, err := locks.Acquire(context.Background(), "order:42")
 		var done *core.NotAcquiredError
 		if !errors.As(err, &done) || string(done.Result) != "paid" {
-			t.Errorf("got %v, want the answer that was kept", err)
+			t.Errorf("got %v, want the stored result", err)
 		}
 	})
 }
 
-// The store gives a lease another minute, and its answer comes after the deadline: the lease has ended by then, and stays so.
-func TestLateRenewalRevivesNothing(t *testing.T) {
+// The backend extends the lease, but its reply arrives after the deadline.
+func TestExtend_LateReplyRevivesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answer := make(chan struct{})
 		locks := newLocks(t, lateExtend{core.Local(), answer})
@@ -193,7 +191,7 @@ func TestLateRenewalRevivesNothing(t *testing.T) {
 	})
 }
 
-// lateExtend is a Backend that extends at once, and says so when it may.
+// lateExtend is a Backend that extends at once, but replies only when may is closed.
 type lateExtend struct {
 	core.Backend
 	may <-chan struct{}
@@ -204,8 +202,8 @@ func (b lateExtend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, er
 	return b.Backend.Extend(ctx, h)
 }
 
-// Who has waited for ten minutes has not held the key for as long: an operator would free it under him.
-func TestAHoldIsAsOldAsItsGrant(t *testing.T) {
+// Counting the wait would make a new holder look stuck, and an operator might force it out.
+func TestInspect_AgeExcludesTheWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		one, two := newLocks(t, store), newLocks(t, store)
@@ -216,20 +214,20 @@ func TestAHoldIsAsOldAsItsGrant(t *testing.T) {
 		came := time.Now().Add(-10 * time.Minute)
 		info, err := one.Inspect(t.Context(), "order:42")
 		if err != nil || len(info.Line) != 1 || info.Line[0].Since.Sub(came).Abs() > time.Second {
-			t.Errorf("%+v, %v: want one who has waited for 10 minutes", info, err)
+			t.Errorf("%+v, %v: want a waiter of 10 minutes", info, err)
 		}
 		release(t, first)
 		second := <-got
 		info, err = one.Inspect(t.Context(), "order:42")
 		if err != nil || len(info.Holders) != 1 || time.Since(info.Holders[0].Since) > time.Second {
-			t.Errorf("%+v, %v: want one who has had it for a moment", info, err)
+			t.Errorf("%+v, %v: want a new holder", info, err)
 		}
 		release(t, second)
 	})
 }
 
-// Others wait for a key that is held elsewhere, and give up all the time. One who may not wait is told at once that it is held.
-func TestFailFastBesideThoseWhoGiveUp(t *testing.T) {
+// Other callers keep abandoning their attempts, so rollbacks are always pending.
+func TestAcquire_FailsFastAmongAbandonedWaits(t *testing.T) {
 	store := core.Local()
 	held := acquire(t, newLocks(t, store), "order:42")
 	defer release(t, held)
@@ -261,9 +259,8 @@ func TestFailFastBesideThoseWhoGiveUp(t *testing.T) {
 	}
 }
 
-// Redis is far away, and a caller gives up. What he has left there is no reason to tell the next one, who gives up as well, that
-// somebody has the key.
-func TestWhatWasGivenUpIsNoHolder(t *testing.T) {
+// With a slow backend, one caller's abandoned attempt must not make the key look busy to the next.
+func TestAcquire_AbandonedAttemptIsNoHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, away(50*time.Millisecond))
 		for _, patience := range []time.Duration{60, 80, 100, 120} {
@@ -281,8 +278,7 @@ func TestWhatWasGivenUpIsNoHolder(t *testing.T) {
 	})
 }
 
-// Another process is at work, and somebody here waits for the same. Who comes with other work under the key is told so at once.
-func TestOtherWorkDoesNotWaitBehindOthers(t *testing.T) {
+func TestFingerprint_MismatchSkipsTheQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		lease := acquire(t, newLocks(t, store), "submission:8e03", core.WithFingerprint("three apples"))
@@ -299,8 +295,7 @@ func TestOtherWorkDoesNotWaitBehindOthers(t *testing.T) {
 	})
 }
 
-// Who does not say what the work is waits behind the others of its process, and costs no trip.
-func TestWhoBringsNoFingerprintWaitsBehindOthers(t *testing.T) {
+func TestFingerprint_NoneQueuesWithoutACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		lease := acquire(t, newLocks(t, store), "order:42")
@@ -319,15 +314,14 @@ func TestWhoBringsNoFingerprintWaitsBehindOthers(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := asked.Load(); n != 0 {
-			t.Errorf("the store was asked %d times", n)
+			t.Errorf("the backend was called %d times", n)
 		}
 		release(t, lease)
 		time.Sleep(time.Minute)
 	})
 }
 
-// What came of other work under the key is not for who asks, whether this process or the store remembers it.
-func TestNobodyGetsTheResultOfOtherWork(t *testing.T) {
+func TestFingerprint_MismatchGetsNoResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		for _, locks := range []*core.Locks{newLocks(t, store), newLocks(t, store)} {
@@ -343,12 +337,11 @@ func TestNobodyGetsTheResultOfOtherWork(t *testing.T) {
 	})
 }
 
-// Work is completed after its lease was lost, and somebody else of the process is at work by then. Who comes is told of him.
-func TestALateResultHidesNobody(t *testing.T) {
+func TestComplete_AfterLossDoesNotHideTheNewHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var away atomic.Bool
+		var down atomic.Bool
 		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
-			if call == "release" && away.Load() {
+			if call == "release" && down.Load() {
 				return core.ErrUnavailable
 			}
 			return nil
@@ -356,19 +349,19 @@ func TestALateResultHidesNobody(t *testing.T) {
 		late := acquire(t, locks, "order:42", core.WithTTL(time.Second), core.WithoutRenewal())
 		time.Sleep(2 * time.Second)
 		lease := acquire(t, locks, "order:42")
-		away.Store(true)
+		down.Store(true)
 		wantErr(t, late.Complete(t.Context(), []byte("late"), time.Hour), core.ErrLost)
 		var busy *core.NotAcquiredError
 		if _, err := locks.Acquire(t.Context(), "order:42"); !errors.As(err, &busy) || busy.Completed {
-			t.Errorf("somebody is at work, and who asks is told: %v", err)
+			t.Errorf("got %v, want a held key", err)
 		}
-		away.Store(false)
+		down.Store(false)
 		release(t, lease)
 	})
 }
 
-// Processes that want a key again and again, at once after its release, have it in turns.
-func TestWhoHasHadTheKeyLetsOthersGoFirst(t *testing.T) {
+// Processes that ask again right after each release take turns.
+func TestRelease_YieldsToOtherProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := away(time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
@@ -388,13 +381,13 @@ func TestWhoHasHadTheKeyLetsOthersGoFirst(t *testing.T) {
 		}
 		wg.Wait()
 		if least, most := slices.Min(had[:]), slices.Max(had[:]); most > least*10/9 {
-			t.Errorf("they had it %v times", had)
+			t.Errorf("the processes held the key %v times", had)
 		}
 	})
 }
 
-// Permits that come and go faster than Redis answers are not asked for all the time.
-func TestPermitsAreAskedForInTurn(t *testing.T) {
+// Permits are returned faster than the backend replies. That must not cause constant retries.
+func TestLimit_MakesFewAttemptsPerPermit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var asked atomic.Int32
 		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
@@ -415,13 +408,13 @@ func TestPermitsAreAskedForInTurn(t *testing.T) {
 		}
 		wg.Wait()
 		if n := asked.Load(); n > 5*callers {
-			t.Errorf("Redis was asked %d times for %d permits", n, callers)
+			t.Errorf("%d attempts were made for %d permits", n, callers)
 		}
 	})
 }
 
-// stands has somebody wait for key in the store's line who never asks again.
-func stands(t *testing.T, store core.Backend, h driver.Hold) {
+// enqueueDeadWaiter adds a waiter to the backend's queue that never attempts again.
+func enqueueDeadWaiter(t *testing.T, store core.Backend, h driver.Hold) {
 	t.Helper()
 	h.Owner, h.TTL = driver.NewOwner(), time.Second
 	h.Turn = driver.NewTurn(driver.NewOwner()[:16], h)
@@ -429,20 +422,19 @@ func stands(t *testing.T, store core.Backend, h driver.Hold) {
 	wantErr(t, err, core.ErrNotAcquired)
 }
 
-// Others are in line, and go first for a moment. A caller who waits for less than that is not refused without having asked.
-func TestAShortWaitAsksAllTheSame(t *testing.T) {
+func TestWait_ShorterThanTheYieldStillAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		locks := newLocks(t, store)
 		lease := acquire(t, locks, "k")
-		stands(t, store, driver.Hold{Key: driver.Key{Name: "k"}})
+		enqueueDeadWaiter(t, store, driver.Hold{Key: driver.Key{Name: "k"}})
 		release(t, lease)
 		release(t, acquire(t, locks, "k", core.WithWait(time.Millisecond)))
 	})
 }
 
-// The release of a process names one of its own, who has a place in the backend's line. He is served at once.
-func TestWhoIsNamedByHisOwnProcessIsServedAtOnce(t *testing.T) {
+// The backend reports a waiter, but its wake-up names one of this process.
+func TestRelease_DoesNotYieldToALocalWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		locks := newLocks(t, store)
@@ -455,7 +447,7 @@ func TestWhoIsNamedByHisOwnProcessIsServedAtOnce(t *testing.T) {
 			release(t, next)
 		}()
 		time.Sleep(time.Second)
-		lease := acquire(t, locks, "k") // before he looks again
+		lease := acquire(t, locks, "k") // before the waiter polls
 		time.Sleep(10 * time.Millisecond)
 		released := time.Now()
 		release(t, lease)
@@ -465,8 +457,8 @@ func TestWhoIsNamedByHisOwnProcessIsServedAtOnce(t *testing.T) {
 	})
 }
 
-// Callers give different limits, as while a new one is deployed. One who wants few beside him keeps nobody out who is content with more.
-func TestPermitsWithDifferentLimits(t *testing.T) {
+// Callers use different limits, as they do during a deployment.
+func TestLimit_SmallerLimitBlocksNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		locks, elsewhere := newLocks(t, store), newLocks(t, store)
@@ -487,8 +479,8 @@ func TestPermitsWithDifferentLimits(t *testing.T) {
 	})
 }
 
-// The first lease is released before two that re-entered it. The key is renewed while one of them is within its time, and no longer.
-func TestMaxHoldOfOneWhoReenteredEndsNoOther(t *testing.T) {
+// The first lease is released before two reentrant ones. Renewal lasts while either has time left.
+func TestMaxHold_OfAReentrantLeaseEndsNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, core.Local())
 		first := acquire(t, locks, "k")
@@ -506,8 +498,8 @@ func TestMaxHoldOfOneWhoReenteredEndsNoOther(t *testing.T) {
 	})
 }
 
-// One who re-entered hangs beyond his time. When the others have gone, the key ends with its TTL.
-func TestAnOverdueLeaseThatIsLeftAloneIsNotRenewed(t *testing.T) {
+// A reentrant lease hangs past its limit. Once the others are released, the key expires.
+func TestMaxHold_LastOverdueLeaseIsNotRenewed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, core.Local())
 		first := acquire(t, locks, "k")

@@ -12,8 +12,8 @@ import (
 func ExampleWithShared() {
 	locks, ctx := newLocal(), context.Background()
 	one, _ := locks.Acquire(ctx, "catalogue", core.WithShared())
-	two, _ := locks.Acquire(ctx, "catalogue", core.WithShared()) // readers do not mind one another
-	_, err := locks.Acquire(ctx, "catalogue")                    // a writer does
+	two, _ := locks.Acquire(ctx, "catalogue", core.WithShared()) // readers share the key
+	_, err := locks.Acquire(ctx, "catalogue")                    // a writer is refused
 	fmt.Println(errors.Is(err, core.ErrNotAcquired))
 
 	one.Release(ctx)
@@ -52,7 +52,7 @@ func ExampleWithFair() {
 		lease.Release(ctx)
 	}
 	go queue(two, "came first")
-	for info := (core.Info{}); info.Waiters == 0; { // until it stands in line
+	for info := (core.Info{}); info.Waiters == 0; { // until it is queued
 		info, _ = one.Inspect(ctx, "till")
 	}
 	go queue(one, "came second")
@@ -67,12 +67,12 @@ func ExampleWithFair() {
 func ExampleWithMaxHold() {
 	locks, ctx := newLocal(), context.Background()
 	lease, _ := locks.Acquire(ctx, "report", core.WithMaxHold(20*time.Millisecond))
-	<-lease.Context().Done() // work under it is told to stop; the key is held until Release
+	<-lease.Context().Done() // the work should stop; the key is held until Release
 	fmt.Println(errors.Is(context.Cause(lease.Context()), core.ErrMaxHold), lease.Release(ctx))
 	// Output: true <nil>
 }
 
-// A transfer works on two accounts, and cannot deadlock with one the other way.
+// A transfer works on two accounts, and cannot deadlock with the opposite transfer.
 func ExampleAcquireAll() {
 	locks, ctx := newLocal(), context.Background()
 	both, err := core.AcquireAll(ctx, locks, []string{"account:7", "account:3"})
@@ -92,7 +92,7 @@ func ExampleAcquireAll() {
 	// true
 }
 
-// Losing one key loses all: work under Context, which ends with the first.
+// Work under Context, which is canceled as soon as any of the leases ends.
 func ExampleMultiLease_Context() {
 	locks, ctx := newLocal(), context.Background()
 	both, _ := core.AcquireAll(ctx, locks, []string{"account:3", "account:7"})
@@ -109,7 +109,7 @@ func ExampleLead() {
 	ctx, stop := context.WithCancel(context.Background())
 	err := core.Lead(ctx, locks, "jobs", func(ctx context.Context) error {
 		fmt.Println("leads")
-		stop() // the process is told to end
+		stop() // the process shuts down
 		<-ctx.Done()
 		return ctx.Err()
 	})
@@ -145,7 +145,7 @@ func ExampleContextWithOwner() {
 	}
 
 	called := core.ContextWithOwner(ctx, secret, token)
-	part, err := stock.Acquire(called, "order:42") // takes part in the hold, instead of waiting for it
+	part, err := stock.Acquire(called, "order:42") // joins the hold instead of waiting for it
 	fmt.Println(err, part.Fence() == order.Fence())
 
 	order.Release(ctx)

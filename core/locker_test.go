@@ -11,7 +11,7 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 )
 
-func TestDoReleasesWhateverHappens(t *testing.T) {
+func TestDo_AlwaysReleases(t *testing.T) {
 	locks := locktest.New(t)
 	boom := errors.New("boom")
 	if err := core.Do(t.Context(), locks, "k", func(context.Context) error { return boom }); err != boom {
@@ -40,7 +40,7 @@ func TestDoReleasesWhateverHappens(t *testing.T) {
 	release(t, acquired)
 }
 
-func TestDoJoinsALoss(t *testing.T) {
+func TestDo_JoinsErrLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := locktest.New(t)
 		boom := errors.New("boom")
@@ -53,11 +53,11 @@ func TestDoJoinsALoss(t *testing.T) {
 	})
 }
 
-func TestNilAndZeroLeases(t *testing.T) {
+func TestLease_NilAndZero(t *testing.T) {
 	for _, lease := range []*core.Lease{nil, {}} {
 		if lease.Key() != "" || lease.Owner() != "" || lease.Backend() != "" || lease.Fence() != 0 || lease.Degraded() ||
 			lease.Remaining() != 0 || !lease.Deadline().IsZero() || lease.Context() == nil {
-			t.Error("a lease that stands for no lock knows something")
+			t.Error("a nil or zero lease has non-zero properties")
 		}
 		if err := errors.Join(lease.Release(t.Context()), lease.ReleaseAfter(t.Context(), time.Second),
 			lease.Extend(t.Context(), time.Second)); err != nil {
@@ -81,8 +81,8 @@ func TestDefaultLocker(t *testing.T) {
 	}
 }
 
-// The lease's context is a child of Acquire's, and tells apart the ways in which it ends.
-func TestLeaseContext(t *testing.T) {
+// The lease's context is a child of Acquire's, and its cause says how it ended.
+func TestLease_Context(t *testing.T) {
 	locks := locktest.New(t)
 	type ctxKey struct{}
 	parent, cancel := context.WithCancelCause(context.WithValue(t.Context(), ctxKey{}, "v"))
@@ -92,7 +92,7 @@ func TestLeaseContext(t *testing.T) {
 	}
 	ctx := lease.Context()
 	if ctx.Value(ctxKey{}) != "v" || ctx != lease.Context() {
-		t.Error("the context is not a steady child of the caller's")
+		t.Error("the context is not a stable child of the caller's")
 	}
 	if found, ok := core.FromContext(ctx); !ok || found != lease {
 		t.Error("FromContext does not find the lease")
@@ -110,7 +110,7 @@ func TestLeaseContext(t *testing.T) {
 	wantErr(t, err, core.ErrNotAcquired) // the end of the parent does not release
 	release(t, lease)
 
-	never := acquire(t, locks, "k") // whose context is asked for only after its end
+	never := acquire(t, locks, "k") // its context is first requested after its end
 	release(t, never)
 	wantErr(t, context.Cause(never.Context()), core.ErrReleased)
 }
@@ -133,8 +133,8 @@ func FuzzJoinKey(f *testing.F) {
 	})
 }
 
-// A Locker may say that no lock is needed: fn runs under the caller's context then.
-func TestDoWithoutALease(t *testing.T) {
+// If the Locker says that no lock is needed, fn runs under the caller's context.
+func TestDo_NilLease(t *testing.T) {
 	none := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, nil })
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -142,8 +142,7 @@ func TestDoWithoutALease(t *testing.T) {
 	wantErr(t, err, context.Canceled)
 }
 
-// L18, as it happens: under the context of the lease that was lost.
-func TestReentryUnderTheContextOfALostLease(t *testing.T) {
+func TestReentry_UnderALostLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := locktest.New(t)
 		outer := acquire(t, locks, "k", core.WithTTL(time.Second), core.WithoutRenewal())

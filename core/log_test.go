@@ -15,9 +15,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
-// A key is deleted, and the work is done before the next renewal: somebody else may have worked at the same time, so that is a loss as
-// any other.
-func TestReleaseTellsOfALoss(t *testing.T) {
+// The key is deleted, and the work ends before the next renewal. That is still a loss.
+func TestRelease_ReportsALoss(t *testing.T) {
 	store, j := core.Local(), &journal{}
 	locks := newLocks(t, store, core.WithTracer(j))
 	lease := acquire(t, locks, "order:42")
@@ -33,8 +32,8 @@ func TestReleaseTellsOfALoss(t *testing.T) {
 	}
 }
 
-// A lost lease is one line that says why, for which request, and what to look at. A thousand at once are six lines.
-func TestLossesAreLogged(t *testing.T) {
+// A loss is one line with its reason, request and advice. A thousand at once are six lines.
+func TestLog_Losses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		locks, err := core.New(core.Local(), core.WithLogger(slog.New(slog.NewTextHandler(&log, nil))), core.WithTracer(tracetest.Request))
@@ -68,8 +67,8 @@ func TestLossesAreLogged(t *testing.T) {
 	})
 }
 
-// A lock whose work went on after WithMaxHold is lost like one of a process that stood still. The line names both.
-func TestALossAfterMaxHoldIsExplained(t *testing.T) {
+// An expiry after WithMaxHold looks like one after a pause, so the line names both causes.
+func TestLog_LossAfterMaxHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		locks, err := core.New(core.Local(), core.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))

@@ -15,7 +15,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// oneStore runs test on each backend of one store.
+// oneStore runs test on Local and on a single Redis server.
 func oneStore(t *testing.T, test func(t *testing.T, b core.Backend)) {
 	t.Run("local", func(t *testing.T) { test(t, core.Local()) })
 	t.Run("redis", func(t *testing.T) { test(t, core.Redis(redistest.Start(t).Client())) })
@@ -30,7 +30,7 @@ func acquireAll(t testing.TB, l core.Locker, keys []string, opts ...core.Option)
 	return m
 }
 
-func TestAcquireAllTakesAllOrNone(t *testing.T) {
+func TestAcquireAll_AllOrNone(t *testing.T) {
 	oneStore(t, func(t *testing.T, b core.Backend) {
 		one, two := newLocks(t, b), newLocks(t, b)
 		m := acquireAll(t, one, []string{"c", "a", "b", "a"})
@@ -90,8 +90,8 @@ func TestAcquireAllTakesAllOrNone(t *testing.T) {
 	})
 }
 
-// The server itself refuses for one of them.
-func TestAcquireAllReleaseTriesAllOfAServer(t *testing.T) {
+// The server denies the release of one key.
+func TestAcquireAll_ReleaseContinuesAfterAnError(t *testing.T) {
 	s := redistest.Start(t)
 	admin := s.Client()
 	locks := newLocks(t, core.Redis(as(t, s, "+@all", "~*", "&*")))
@@ -110,7 +110,7 @@ func TestAcquireAllReleaseTriesAllOfAServer(t *testing.T) {
 	}
 }
 
-func TestAcquireAllSharesItsWait(t *testing.T) {
+func TestAcquireAll_SharesOneWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := core.Local()
 		one, two := newLocks(t, b), newLocks(t, b)
@@ -129,8 +129,8 @@ func TestAcquireAllSharesItsWait(t *testing.T) {
 	})
 }
 
-// A Locker may say that a lock is not needed.
-func TestAcquireAllOfNilLeases(t *testing.T) {
+// A Locker may return a nil lease for a lock that is not needed.
+func TestAcquireAll_NilLeases(t *testing.T) {
 	locks := newLocks(t, core.Local())
 	needed := "b"
 	some := core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {

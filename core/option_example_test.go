@@ -29,7 +29,7 @@ func ExampleNew() {
 }
 
 func ExampleLocal() {
-	locks, err := core.New(core.Local()) // keeps out goroutines of this process, and nobody else
+	locks, err := core.New(core.Local()) // excludes only goroutines of this process
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -75,7 +75,7 @@ func ExampleWithoutRenewal() {
 }
 
 func ExampleWithPrefix() {
-	backend := core.Local() // one store for two services
+	backend := core.Local() // one backend for two services
 	shop, _ := core.New(backend, core.WithPrefix("shop:"))
 	billing, _ := core.New(backend, core.WithPrefix("billing:"))
 	ctx := context.Background()
@@ -108,7 +108,7 @@ func ExampleWithTracer() {
 }
 
 func ExampleFromContext() {
-	save := func(ctx context.Context) { // deep below, where nobody has passed the lease
+	save := func(ctx context.Context) { // a helper that receives only the context
 		lease, ok := core.FromContext(ctx)
 		fmt.Println(ok, lease.Key(), lease.Fence() > 0)
 	}

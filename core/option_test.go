@@ -10,8 +10,8 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Each option out of range names itself and its range, and nothing is sent.
-func TestOptionsOutOfRange(t *testing.T) {
+// The error names the option and its range, and nothing is sent.
+func TestOptions_OutOfRange(t *testing.T) {
 	for name, c := range map[string]struct {
 		option core.Option
 		rng    string
@@ -46,8 +46,8 @@ func TestOptionsOutOfRange(t *testing.T) {
 	}
 }
 
-// What methods are given is checked like options, and the lease is as before.
-func TestTimesOutOfRange(t *testing.T) {
+// Methods validate their arguments like options, and leave the lease unchanged.
+func TestLease_DurationsOutOfRange(t *testing.T) {
 	locks := newLocks(t, core.Local())
 	lease := acquire(t, locks, "k")
 	deadline := lease.Deadline()
@@ -63,7 +63,7 @@ func TestTimesOutOfRange(t *testing.T) {
 	release(t, lease)
 }
 
-func TestOptionsAtTheirBounds(t *testing.T) {
+func TestOptions_AtTheirBounds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, core.Local())
 		for _, opt := range []core.Option{core.WithTTL(10 * time.Millisecond), core.WithTTL(24 * time.Hour),
@@ -80,11 +80,11 @@ func TestOptionsAtTheirBounds(t *testing.T) {
 	})
 }
 
-func TestNewRefusesNil(t *testing.T) {
+func TestNew_NilBackend(t *testing.T) {
 	_, err := core.New(nil)
 	wantErr(t, err, core.ErrInvalidOption)
 	_, err = core.New(core.Redis(nil))
 	wantErr(t, err, core.ErrInvalidOption)
-	_, err = newLocks(t, struct{ core.Backend }{core.Redis(nil)}).Acquire(t.Context(), "k") // nobody can tell New
+	_, err = newLocks(t, struct{ core.Backend }{core.Redis(nil)}).Acquire(t.Context(), "k") // the wrapper hides the Checker from New
 	wantErr(t, err, core.ErrInvalidOption)
 }

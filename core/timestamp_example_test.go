@@ -11,7 +11,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// A service that has been moved, beside one that still says SETNX and GETSET itself.
+// A migrated service shares locks with one that still uses SETNX and GETSET.
 func ExampleTimestamp() {
 	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379", DialerRetries: 1})
 	defer rdb.Close()
@@ -36,10 +36,10 @@ func ExampleTimestamp() {
 	taken, _ = rdb.SetNX(ctx, "order:42", time.Now().Add(time.Minute).UnixMilli(), 0).Result()
 	fmt.Println("and what we have freed:", taken)
 	_, err = locks.Acquire(ctx, "order:42")
-	fmt.Println("we are kept out:", errors.Is(err, core.ErrNotAcquired))
+	fmt.Println("we are excluded:", errors.Is(err, core.ErrNotAcquired))
 }
 
-// One service may be slow, but must not see a lock forgotten by a failover.
+// Waiting for a replica costs latency, and makes it unlikely that a failover loses the lock.
 func ExampleWithReplicas() {
 	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379", DialerRetries: 1}) // a server without replicas
 	defer rdb.Close()

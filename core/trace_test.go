@@ -14,7 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// journal is a Tracer that writes down what it is told.
+// journal is a Tracer that records its events.
 type journal struct {
 	mu      sync.Mutex
 	lines   []string
@@ -24,7 +24,7 @@ type journal struct {
 	last    core.AcquireEnd
 }
 
-type tripMark struct{}
+type tracedKey struct{}
 
 func (j *journal) add(format string, args ...any) {
 	j.mu.Lock()
@@ -48,11 +48,11 @@ func (j *journal) sort() {
 
 func (j *journal) AcquireStart(ctx context.Context, e core.AcquireStart) context.Context {
 	j.add("acquire %s", e.Key)
-	return context.WithValue(ctx, tripMark{}, true)
+	return context.WithValue(ctx, tracedKey{}, true)
 }
 
 func (j *journal) AcquireEnd(ctx context.Context, e core.AcquireEnd) any {
-	if ctx.Value(tripMark{}) == nil {
+	if ctx.Value(tracedKey{}) == nil {
 		j.add("foreign context")
 	}
 	j.mu.Lock()
@@ -93,7 +93,7 @@ func (j *journal) Renewed(e core.Renewal) {
 	j.add("renewed %s %v %v", e.Key, e.Err == nil, e.Slack.Round(time.Second))
 }
 
-func TestTracerIsToldInOrder(t *testing.T) {
+func TestTracer_EventOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &journal{}
 		locks := newLocks(t, core.Local(), core.WithTracer(j), core.WithTTL(3*time.Second))
@@ -105,7 +105,7 @@ func TestTracerIsToldInOrder(t *testing.T) {
 			}
 		}
 		lease := acquire(t, locks, "k")
-		if lease.Context().Value(tripMark{}) != nil {
+		if lease.Context().Value(tracedKey{}) != nil {
 			t.Error("the Tracer's context got into the lease's")
 		}
 		check("acquire", "acquire k", "hold k", "acquired k")
@@ -131,7 +131,7 @@ func TestTracerIsToldInOrder(t *testing.T) {
 		j.take()
 		release(t, lease)
 		synctest.Wait()
-		j.sort() // two goroutines tell of it
+		j.sort() // two goroutines report these
 		check("the next in line", "acquired k", "end k false  mark of k", "hold k", "release k mark of k", "released k false")
 		time.Sleep(time.Second)
 		check("renewal, two thirds of the TTL before the end", "renewed k true 2s")
@@ -152,15 +152,15 @@ func TestTracerIsToldInOrder(t *testing.T) {
 		locks.Acquire(t.Context(), "done", core.WithFingerprint("this"))
 		check("the same work again", "acquire done", "replayed done")
 		locks.Acquire(t.Context(), "done", core.WithFingerprint("other"))
-		check("other work, which is not given the answer", "acquire done", "contended done")
+		check("other work, which does not get the result", "acquire done", "contended done")
 		if j.held != 0 || j.waiting != 0 || j.lowest < 0 {
 			t.Errorf("held %d, waiting %d, lowest %d; want 0 and never below", j.held, j.waiting, j.lowest)
 		}
 	})
 }
 
-// A Release that hands the key on belongs to the one who has released it, and not to the next.
-func TestTracerIsToldWhoHandsOn(t *testing.T) {
+// A Release that hands the lock off goes to the releaser's Tracer, not to the next holder's.
+func TestTracer_HandOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, next := &journal{}, &journal{}
 		locks := newLocks(t, core.Local())
@@ -171,16 +171,16 @@ func TestTracerIsToldWhoHandsOn(t *testing.T) {
 		synctest.Wait()
 		want := []string{"acquire k", "hold k", "acquired k", "release k mark of k", "end k false  mark of k", "released k true"}
 		if got := first.take(); !slices.Equal(got, want) {
-			t.Errorf("the first was told\n %q, want\n %q", got, want)
+			t.Errorf("the first Tracer got\n %q, want\n %q", got, want)
 		}
 		if got, want := next.take(), []string{"acquire k", "hold k", "acquired k"}; !slices.Equal(got, want) {
-			t.Errorf("the next was told %q, want %q", got, want)
+			t.Errorf("the next Tracer got %q, want %q", got, want)
 		}
 	})
 }
 
-// A panic, a double release and losses leave held at 0.
-func TestHoldsAreCountedInPairs(t *testing.T) {
+// Panics, double releases and losses leave the count of holds at 0.
+func TestTracer_HoldsComeInPairs(t *testing.T) {
 	j := &journal{}
 	locks := newLocks(t, core.Local(), core.WithTracer(j), core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
 	var wg sync.WaitGroup
@@ -202,7 +202,7 @@ func TestHoldsAreCountedInPairs(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	eventually(t, time.Second, "nothing is held, and nobody waits", func() bool { // the watchdog may still tell of what it found expired
+	eventually(t, time.Second, "nothing is held, and nobody waits", func() bool { // expiries are reported in the background
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		return j.held == 0 && j.waiting == 0
@@ -212,13 +212,12 @@ func TestHoldsAreCountedInPairs(t *testing.T) {
 	}
 }
 
-// slowEnd is a Tracer that takes its time over the end of a hold.
+// slowEnd is a Tracer whose HoldEnd takes a second.
 type slowEnd struct{ journal }
 
 func (*slowEnd) HoldEnd(core.HoldEnd) { time.Sleep(time.Second) }
 
-// The store has forgotten a lock. Who waits for it in the process comes in when the holder has been told, not before.
-func TestAHolderIsToldBeforeTheNextComesIn(t *testing.T) {
+func TestLoss_CancelsBeforeTheNextHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, core.Local(), core.WithTracer(&slowEnd{}), core.WithTTL(3*time.Second))
 		first := acquire(t, locks, "k")
@@ -233,15 +232,14 @@ func TestAHolderIsToldBeforeTheNextComesIn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !<-told {
-			t.Error("the next holder was let in while the first had not been told")
+			t.Error("the next holder started before the first one's context ended")
 		}
 		synctest.Wait()
 		time.Sleep(2 * time.Second)
 	})
 }
 
-// A call that finds the lease lost while whoever found it first still tells the Tracer ends the lease's context as well.
-func TestWhoHearsOfALossFindsTheContextEnded(t *testing.T) {
+func TestLoss_ContextEndsBeforeTheTracerReturns(t *testing.T) {
 	for name, call := range map[string]func(*core.Lease) error{
 		"Release": func(l *core.Lease) error { return l.Release(context.Background()) },
 		"Extend":  func(l *core.Lease) error { return l.Extend(context.Background(), time.Second) },
@@ -250,10 +248,10 @@ func TestWhoHearsOfALossFindsTheContextEnded(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				locks := newLocks(t, core.Local(), core.WithTracer(&slowEnd{}))
 				lease := acquire(t, locks, "k", core.WithTTL(time.Second), core.WithoutRenewal())
-				time.Sleep(1500 * time.Millisecond) // the watchdog tells of it since the first
+				time.Sleep(1500 * time.Millisecond) // HoldEnd has been running for half a second
 				wantErr(t, call(lease), core.ErrLost)
 				wantErr(t, context.Cause(lease.Context()), core.ErrLost)
-				time.Sleep(time.Second) // until it is told
+				time.Sleep(time.Second) // until HoldEnd returns
 			})
 		})
 	}
@@ -273,8 +271,8 @@ func (s *slowRelease) ReleaseEnd(context.Context, core.ReleaseEnd) {
 	}
 }
 
-// Span processors may export when a span ends. Other keys do not wait for that.
-func TestNobodyWaitsForTheTracerOfARelease(t *testing.T) {
+// Span processors may export when a span ends. Other calls do not wait for that.
+func TestTracer_SlowReleaseEndBlocksNobody(t *testing.T) {
 	tracer := &slowRelease{ended: make(chan struct{}, 1), leave: make(chan struct{})}
 	locks := newLocks(t, core.Local(), core.WithTracer(tracer))
 	first := acquire(t, locks, "a")
@@ -292,15 +290,15 @@ func TestNobodyWaitsForTheTracerOfARelease(t *testing.T) {
 	select {
 	case <-others:
 	case <-time.After(time.Second):
-		t.Error("the engine stands still while the Tracer is told")
+		t.Error("the engine is blocked while the Tracer runs")
 	}
 	close(tracer.leave)
 	<-released
 	<-others
 }
 
-// Of two who come at once the second waits for the first, also when it came before the backend had answered.
-func TestWhoComesAtTheSameTimeWaits(t *testing.T) {
+// The second caller counts as waiting although it arrived before the backend's reply to the first.
+func TestTracer_WaitBehindAFirstAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := &journal{}
 		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {

@@ -28,9 +28,9 @@ func TestMain(m *testing.M) {
 	leakcheck.Main(m)
 }
 
-// One process holds many leases for longer than their TTL. Beside them it takes and gives back very many more locks, each on a key of
-// its own and, one in eight, on a key that others want too. No lease is lost, and nothing grows with the number of locks: neither memory
-// nor goroutines, neither the server's keys and memory nor connections.
+// One process holds many leases for longer than their TTL. Meanwhile it acquires and releases far more
+// locks, one in eight of them on a contended key. No lease is lost, and nothing grows with the number of
+// locks: memory, goroutines, connections, or the server's keys and memory.
 func TestManyLocks(t *testing.T) {
 	many, ttl, last := 500, 4*time.Second, 4*time.Second
 	if *loadDuration > 0 {
@@ -44,8 +44,8 @@ func TestManyLocks(t *testing.T) {
 	defer locks.Close(t.Context())
 	alone := runtime.NumGoroutine()
 	leases := make([]*core.Lease, many)
-	each(func(hand int) {
-		for i := hand; i < many; i += hands {
+	inParallel(func(worker int) {
+		for i := worker; i < many; i += workers {
 			lease, err := locks.Acquire(context.Background(), fmt.Sprint("held:", i))
 			if err != nil {
 				t.Error(err)
@@ -53,25 +53,25 @@ func TestManyLocks(t *testing.T) {
 			leases[i] = lease
 		}
 	})
-	if n := settle(t, server, alone+hands).goroutines - alone; n > hands+50 { // those of its connections
+	if n := measureIdle(t, server, alone+workers).goroutines - alone; n > workers+50 { // those of its connections
 		t.Errorf("%d goroutines hold %d leases", n, many)
 	}
 
-	churn(t, locks, last/4) // pools and buffers come to their size
-	before := settle(t, server, alone)
+	churn(t, locks, last/4) // pools and buffers reach their size
+	before := measureIdle(t, server, alone)
 	n := churn(t, locks, last)
-	after := settle(t, server, alone)
+	after := measureIdle(t, server, alone)
 	t.Logf("%d locks in %v\nbefore: %+v\nafter:  %+v", n, last, before, after)
 	const noise = 4 << 20
 	if after.heap > before.heap+noise || after.memory > before.memory+noise || after.goroutines > before.goroutines+8 ||
-		after.clients > before.clients+hands {
+		after.clients > before.clients+workers {
 		t.Errorf("more is in use after %d locks than before:\n%+v\n%+v", n, before, after)
 	}
-	if after.keys > many+1+4 { // the fence counter, and perhaps the lines of the wanted keys
+	if after.keys > many+1+4 { // the fence counter, and perhaps the queues of the contended keys
 		t.Errorf("%d keys are left", after.keys)
 	}
-	each(func(hand int) {
-		for i := hand; i < many; i += hands {
+	inParallel(func(worker int) {
+		for i := worker; i < many; i += workers {
 			if err := leases[i].Release(t.Context()); err != nil {
 				t.Error(err)
 			}
@@ -79,27 +79,27 @@ func TestManyLocks(t *testing.T) {
 	})
 }
 
-const hands = 128
+const workers = 128
 
-// each has so many hands work at once.
-func each(work func(hand int)) {
+// inParallel runs work on all workers at once.
+func inParallel(work func(worker int)) {
 	var all sync.WaitGroup
-	for hand := range hands {
-		all.Go(func() { work(hand) })
+	for worker := range workers {
+		all.Go(func() { work(worker) })
 	}
 	all.Wait()
 }
 
-// churn takes locks and gives them back for a time, and returns how many.
+// churn acquires and releases locks for a while, and returns their number.
 func churn(t *testing.T, locks *core.Locks, last time.Duration) (n int) {
 	var mu sync.Mutex
 	end := time.Now().Add(last)
-	each(func(hand int) {
+	inParallel(func(worker int) {
 		i := 0
 		for ; time.Now().Before(end); i++ {
-			key := fmt.Sprint("churned:", hand, ":", end.UnixNano(), ":", i)
+			key := fmt.Sprint("churned:", worker, ":", end.UnixNano(), ":", i)
 			if i%8 == 0 {
-				key = fmt.Sprint("wanted:", hand%4)
+				key = fmt.Sprint("wanted:", worker%4)
 			}
 			lease, err := locks.Acquire(context.Background(), key, core.WithWait(core.Forever))
 			if err == nil {
@@ -123,14 +123,14 @@ type usage struct {
 	goroutines, keys, clients int
 }
 
-// settle measures when what runs in the background, and what is kept for a moment, has come to rest. goroutines is how many there are
-// then, or a few more.
-func settle(t *testing.T, server *redistest.Server, goroutines int) usage {
+// measureIdle measures once the background work has stopped. goroutines is about the number expected
+// by then.
+func measureIdle(t *testing.T, server *redistest.Server, goroutines int) usage {
 	t.Helper()
 	rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer rdb.Close()
 	var last usage
-	fewest := runtime.NumGoroutine() // each renewal that is under way has one, and on a busy machine some mostly are
+	fewest := runtime.NumGoroutine() // each renewal in flight has a goroutine, and on a busy machine some usually are
 	for end := time.Now().Add(15 * time.Second); ; {
 		for range 50 {
 			time.Sleep(5 * time.Millisecond)
