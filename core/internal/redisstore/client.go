@@ -12,6 +12,9 @@ import (
 // sentinelAddr is what go-redis puts into Options.Addr of a client made by NewFailoverClient.
 const sentinelAddr = "FailoverClient"
 
+// multiDBClient matches *redis.MultiDBClient, which exists since go-redis 9.24.
+type multiDBClient interface{ ActiveDatabaseID() int }
+
 // unsafeClient returns the error for a client or setting with which a guarantee cannot be kept.
 func unsafeClient(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", driver.ErrInvalidOption, fmt.Errorf(format, args...))
@@ -27,7 +30,7 @@ func checkClient(rdb redis.UniversalClient) error {
 	switch rdb.(type) {
 	case *redis.Ring:
 		return unsafeClient("%T moves keys off a server that is briefly unreachable, which allows two holders: %s", rdb, advice)
-	case interface{ ActiveDatabaseID() int }: // redis.MultiDBClient, since go-redis 9.24
+	case multiDBClient:
 		return unsafeClient("%T switches between independent databases, which allows two holders: %s", rdb, advice)
 	}
 	return nil
@@ -49,7 +52,7 @@ func unwrapClient(rdb redis.UniversalClient) redis.UniversalClient {
 			break
 		}
 		switch rdb.(type) {
-		case *redis.Client, *redis.ClusterClient, *redis.Ring:
+		case *redis.Client, *redis.ClusterClient, *redis.Ring, multiDBClient:
 			return rdb
 		}
 

@@ -137,18 +137,6 @@ func TestReplicasThatDoNotCome(t *testing.T) {
 	waiting.Wait()
 }
 
-func TestClientsThatAreRefused(t *testing.T) {
-	ring := redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1"}, HeartbeatFrequency: time.Hour})
-	defer ring.Close()
-	var noClient *redis.Client
-	var noCluster *redis.ClusterClient
-	for name, rdb := range map[string]redis.UniversalClient{"ring": ring, "nil": nil, "nil client": noClient, "nil cluster": noCluster} {
-		if err := redisstore.New(rdb).Check(); !errors.Is(err, driver.ErrInvalidOption) {
-			t.Errorf("%s: %v, want ErrInvalidOption", name, err)
-		}
-	}
-}
-
 // A client of one server that is given a Cluster's address is told so, once a key is elsewhere.
 func TestPlainClientOfACluster(t *testing.T) {
 	store := open(t, redistest.StartCluster(t, 3, 0).Nodes()[0].Client())

@@ -6,8 +6,10 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -109,4 +111,51 @@ func offlineClient(t *testing.T, poolSize int) *redis.Client {
 // isDryRun reports whether cmds are those with which the store examines the client's hooks.
 func isDryRun(cmds []redis.Cmder) bool {
 	return strings.Contains(fmt.Sprint(cmds[0].Args()), "latchkit~none")
+}
+
+var discardLogger = slog.New(slog.DiscardHandler)
+
+// wrappedClient hides the type of a client.
+type wrappedClient struct{ redis.UniversalClient }
+
+// limiter is a [redis.Limiter] that returns err for every call.
+type limiter struct{ err error }
+
+func (l limiter) Allow() error     { return l.err }
+func (limiter) ReportResult(error) {}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+func wantText(t testing.TB, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got error %v, want one that contains %q", err, text)
+	}
+}
+
+// runConcurrently runs subtests that mostly wait, more at once than -parallel would allow.
+func runConcurrently(t *testing.T, tests map[string]func(t *testing.T)) {
+	var all sync.WaitGroup
+	for name, test := range tests {
+		all.Go(func() { t.Run(name, test) })
+	}
+	all.Wait()
+}
+
+// warm makes the store connect and the server load the scripts.
+func warm(t testing.TB, s driver.Backend) {
+	t.Helper()
+	h := acquire(t, s, hold("warm-up"))
+	must(t, errorOf(s.Extend(context.Background(), h)))
+	must(t, release(s, h))
+}
+
+// fillPool leaves n idle connections in the client's pool.
+func fillPool(t *testing.T, rdb *redis.Client, n int) {
+	t.Helper()
+	for range n {
+		conn := rdb.Conn()
+		defer conn.Close()
+		must(t, conn.Ping(t.Context()).Err())
+	}
 }

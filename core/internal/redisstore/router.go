@@ -256,8 +256,8 @@ func (rt *router) send(r *request) error {
 		if err != nil {
 			return err
 		}
-		if err = n.send(r); !isReply(err) && rt.cluster != nil {
-			rt.cluster.reload()
+		if err = n.send(r); !isReply(err) {
+			rt.investigate(r, err)
 		}
 
 		switch {
@@ -281,6 +281,16 @@ func (rt *router) send(r *request) error {
 		default:
 			return err
 		}
+	}
+}
+
+// investigate starts, in the background, what may explain a missing reply.
+func (rt *router) investigate(r *request, err error) {
+	if rt.cluster != nil {
+		rt.cluster.reload()
+	}
+	if isTimeout(err) && r.server != nil && r.server.health != nil {
+		r.server.health.startProbe()
 	}
 }
 

@@ -1,6 +1,7 @@
 package redistest
 
 import (
+	"crypto/tls"
 	"net"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 type Proxy struct {
 	t              testing.TB
 	addr, upstream string
+	tlsConfig      *tls.Config // nil unless the proxy terminates TLS
 
 	mu       sync.Mutex // guards what follows
 	listener net.Listener
@@ -31,11 +33,28 @@ const (
 // Proxy starts a proxy in front of the server. It stays when the server restarts.
 func (s *Server) Proxy(t testing.TB) *Proxy {
 	t.Helper()
+	return startProxy(t, s.Addr(), nil)
+}
+
+// TLSProxy starts a proxy that terminates TLS in front of the server.
+func (s *Server) TLSProxy(t testing.TB, c *Certificate) *Proxy {
+	t.Helper()
+	return startProxy(t, s.Addr(), c.Config())
+}
+
+// Proxy starts another proxy in front of p, for example to delay its TLS handshake.
+func (p *Proxy) Proxy(t testing.TB) *Proxy {
+	t.Helper()
+	return startProxy(t, p.addr, nil)
+}
+
+func startProxy(t testing.TB, upstream string, tlsConfig *tls.Config) *Proxy {
+	t.Helper()
 	port, err := takePort()
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Proxy{t: t, addr: loopback(port), upstream: s.Addr(), conns: map[net.Conn]bool{}}
+	p := &Proxy{t: t, addr: loopback(port), upstream: upstream, tlsConfig: tlsConfig, conns: map[net.Conn]bool{}}
 	p.Restore()
 	t.Cleanup(func() {
 		p.Refuse()
@@ -130,6 +149,9 @@ func (p *Proxy) serve(listener net.Listener) {
 		client, err := listener.Accept()
 		if err != nil {
 			return
+		}
+		if p.tlsConfig != nil {
+			client = tls.Server(client, p.tlsConfig)
 		}
 		p.running.Go(func() { p.connect(listener, client) })
 	}

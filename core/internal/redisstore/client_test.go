@@ -1,0 +1,209 @@
+package redisstore_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/internal/redisstore"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+)
+
+// multiDB has the method by which a redis.MultiDBClient is recognized. Older versions lack the type.
+type multiDB struct{ redis.UniversalClient }
+
+func (multiDB) ActiveDatabaseID() int { return 0 }
+
+type privateWrapper struct{ privateClient }
+
+type privateClient interface{ redis.UniversalClient }
+
+func TestCheck_RefusesUnsafeClients(t *testing.T) {
+	ring := redis.NewRing(&redis.RingOptions{HeartbeatFrequency: time.Hour})
+	defer ring.Close()
+
+	for name, c := range map[string]struct {
+		rdb    redis.UniversalClient
+		reason string
+	}{
+		"nil":                     {nil, "nil"},
+		"nil Client":              {(*redis.Client)(nil), "nil"},
+		"nil ClusterClient":       {(*redis.ClusterClient)(nil), "nil"},
+		"empty wrapper":           {wrappedClient{}, "nil"},
+		"Ring":                    {ring, "two holders"},
+		"wrapped Ring":            {&wrappedClient{wrappedClient{ring}}, "two holders"},
+		"wrapped MultiDBClient":   {wrappedClient{multiDB{}}, "independent databases"},
+		"Ring in a private field": {privateWrapper{ring}, "two holders"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := redisstore.New(c.rdb)
+			for _, err := range []error{store.Check(), errorOf(store.Acquire(t.Context(), hold("k")))} {
+				want(t, err, driver.ErrInvalidOption)
+				wantText(t, err, c.reason)
+			}
+		})
+	}
+}
+
+// In go-redis 9.17 this clone crashes when it subscribes.
+func TestClient_FromWithTimeout(t *testing.T) {
+	t.Parallel()
+	store := open(t, redistest.Start(t).Client().WithTimeout(time.Second))
+	woken := make(chan string, 1)
+	defer store.Watch(driver.Key{Name: "k"}, func(turn string) { woken <- turn })()
+	<-woken
+	warm(t, store)
+}
+
+// The store relies on go-redis marshaling a value exactly once for each write. If it did so more
+// often, an undisturbed call would look repeated, and a release would hide a lost lease.
+func TestWriteCount_UndisturbedCall(t *testing.T) {
+	t.Parallel()
+	server, cluster := redistest.Start(t), redistest.StartCluster(t, 1, 0)
+	hookedCluster := cluster.Client()
+	hookedCluster.AddHook(prefixHook{prefix: "a:"})
+
+	for i, rdb := range []redis.UniversalClient{server.Client(), wrappedClient{server.Client()}, cluster.Client(), hookedCluster} {
+		store := open(t, rdb)
+		for _, h := range []driver.Hold{hold(fmt.Sprint("plain", i)), waiting(hold(fmt.Sprint("script", i)))} {
+			if grant, err := store.Acquire(t.Context(), h); err != nil || grant.Repeated {
+				t.Errorf("client %d: got %+v, %v, want a grant at the first attempt", i, grant, err)
+			}
+			must(t, release(store, h))
+			want(t, release(store, h), driver.ErrGone)
+		}
+	}
+}
+
+// The reply to a release is lost. That is a normal release, whoever sends it again.
+func TestWriteCount_ReleaseReplyIsLost(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+
+	runConcurrently(t, map[string]func(*testing.T){
+		"go-redis retries": func(t *testing.T) {
+			proxy := server.Proxy(t)
+			store := open(t, wrappedClient{proxy.NewClient(nil)})
+			warm(t, store)
+			h := acquire(t, store, hold(t.Name()))
+
+			proxy.CutReplies()
+			released := make(chan error, 1)
+			go func() { released <- release(store, h) }()
+			admin := server.Client()
+			eventually(t, "the release is executed", func() bool { return admin.Exists(t.Context(), t.Name()).Val() == 0 })
+			proxy.Restore()
+			must(t, <-released)
+		},
+		"go-redis keeps waiting": func(t *testing.T) {
+			rdb, forget := forgetful(t, server)
+			store := open(t, wrappedClient{rdb})
+			h := acquire(t, store, waiting(hold(t.Name())))
+			forget()
+			must(t, release(store, h))
+		},
+	})
+}
+
+// Without notifications a waiter has to poll, and is told so.
+func TestWatch_SubscribeIsRefused(t *testing.T) {
+	t.Parallel()
+	for name, rdb := range map[string]*redis.Client{
+		"renamed": redistest.Start(t, redistest.WithArgs("--rename-command", "SUBSCRIBE", "")).Client(),
+		"denied":  as(t, redistest.Start(t), "user", "+@all", "-subscribe", "~*", "&*"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			store := open(t, rdb)
+			h := acquire(t, store, hold("k"))
+			woken := make(chan string, 9)
+			defer store.Watch(h.Key, func(turn string) { woken <- turn })()
+			select {
+			case <-woken:
+			case <-time.After(5 * time.Second):
+				t.Fatal("the waiter was not woken")
+			}
+
+			var busy *driver.NotAcquiredError
+			if _, err := store.Acquire(t.Context(), waiting(hold("k"))); !errors.As(err, &busy) || !busy.Silent {
+				t.Errorf("got %#v, want a refusal without notifications", err)
+			}
+		})
+	}
+}
+
+// A completion counts only when the replicas have it, like the lock before it.
+func TestRelease_WaitsForReplicas(t *testing.T) {
+	t.Parallel()
+	servers := redistest.StartN(t, 2, redistest.WithArgs("--repl-diskless-sync-delay", "0"))
+	master, replica := servers[0], servers[1]
+	demote(t, replica, master)
+	store := open(t, master.Client())
+	h, done := hold("k"), driver.After{Keep: time.Minute, Result: []byte("paid")}
+	h.Replicas, h.ReplicaTimeout = 1, 300*time.Millisecond
+	eventually(t, "a replicated lock", func() bool { return errorOf(store.Acquire(t.Context(), h)) == nil })
+
+	replica.Pause()
+	_, err := store.Release(t.Context(), h, done)
+	want(t, err, driver.ErrInconclusive)
+	wantText(t, err, "0 of 1 replicas have the result")
+
+	replica.Resume()
+	eventually(t, "a replicated result", func() bool { return errorOf(store.Release(t.Context(), h, done)) == nil })
+	if value := replica.Client().Get(t.Context(), "k").Val(); !strings.HasSuffix(value, " paid") {
+		t.Errorf("the replica has %q", value)
+	}
+}
+
+// A lease is renewed on either node while its slot is migrating.
+func TestCluster_ExtendDuringMigration(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 2, 0)
+	store := open(t, cluster.Client())
+	reader := hold("{slot}reader")
+	reader.Kind = driver.Shared
+	holds := []driver.Hold{acquire(t, store, hold("{slot}writer")), acquire(t, store, reader)}
+
+	migration := cluster.StartMigration("{slot}")
+	for i, step := range []func(){func() {}, migration.MoveKeys} {
+		step()
+		for _, h := range holds {
+			h.TTL = time.Duration(i+1) * time.Hour
+			within(t, time.Second, func() { must(t, errorOf(store.Extend(t.Context(), h))) })
+		}
+		want(t, errorOf(store.Extend(t.Context(), hold("{slot}writer"))), driver.ErrTaken)
+		want(t, errorOf(store.Extend(t.Context(), hold("{slot}missing"))), driver.ErrGone)
+	}
+
+	migration.Finish()
+	for _, h := range holds {
+		if ttl := migration.To.Client().PTTL(t.Context(), h.Key.Name).Val(); ttl < time.Hour {
+			t.Errorf("%s expires in %v, want 2h", h.Key, ttl)
+		}
+	}
+}
+
+// With ReadOnly, a master that has become a replica still runs scripts on whatever data it has.
+func TestCluster_ReadOnlyClientMeetsFormerMaster(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 1, 1)
+	store := open(t, cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadOnly = true }))
+	warm(t, store)
+	former := cluster.MasterFor("k")
+	master := cluster.Failover("k").Client()
+
+	// The former master misses the lock, as it does right after a restart.
+	must(t, master.Do(t.Context(), "ACL", "SETUSER", "default", "-psync", "-sync").Err())
+	must(t, master.ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
+	h := acquire(t, open(t, cluster.Client()), hold("k"))
+	if store.Node(h.Key) != former.Addr() {
+		t.Skip("the client has already reloaded the slots")
+	}
+
+	must(t, errorOf(store.Extend(t.Context(), h)))
+	must(t, release(store, h))
+}

@@ -1,0 +1,206 @@
+package redisstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+)
+
+// prefixHook puts a prefix before every key.
+type prefixHook struct {
+	prefix         string
+	restores       bool // it undoes the change when the command returns
+	skipsPipelines bool
+	skipsScripts   bool
+	prefixesScript bool // it takes the first argument of every command for a key
+}
+
+func (h prefixHook) rewrite(cmd redis.Cmder) (undo func()) {
+	args := cmd.Args()
+	original := slices.Clone(args)
+
+	var keys []any
+	switch name := cmd.Name(); {
+	case name == "mget":
+		keys = args[1:]
+	case slices.Contains([]string{"set", "get", "pttl", "del", "exists"}, name):
+		keys = args[1:2]
+	case name != "eval" && name != "evalsha", h.skipsScripts:
+	case h.prefixesScript:
+		keys = args[1:2]
+	default:
+		keys = args[3 : 3+args[2].(int)]
+	}
+	for i, key := range keys {
+		keys[i] = h.prefix + key.(string)
+	}
+
+	return func() {
+		if h.restores {
+			copy(args, original)
+		}
+	}
+}
+
+func (prefixHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (h prefixHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		defer h.rewrite(cmd)()
+		return next(ctx, cmd)
+	}
+}
+
+func (h prefixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	if h.skipsPipelines {
+		return next
+	}
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		for _, cmd := range cmds {
+			defer h.rewrite(cmd)()
+		}
+		return next(ctx, cmds)
+	}
+}
+
+// printingHook prints the arguments of every command, as tracing hooks do.
+type printingHook struct {
+	mu      sync.Mutex
+	printed strings.Builder
+}
+
+func (h *printingHook) print(cmds ...redis.Cmder) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, cmd := range cmds {
+		fmt.Fprintf(&h.printed, "%s %v %#v\n", cmd.String(), cmd.Args(), cmd.Args())
+	}
+}
+
+func (*printingHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (h *printingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		h.print(cmd)
+		return next(ctx, cmd)
+	}
+}
+
+func (h *printingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		h.print(cmds...)
+		return next(ctx, cmds)
+	}
+}
+
+// usedAsItIs configures a client so that the store does not have to clone it.
+func usedAsItIs(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 }
+
+// Two tenants use the same key. Neither sees the other's lock or result, whatever the client.
+func TestHooks_RewritingAppliesToEveryCommand(t *testing.T) {
+	t.Parallel()
+	server, cluster := redistest.Start(t), redistest.StartCluster(t, 2, 0)
+	clients := map[string]func() redis.UniversalClient{
+		"default":    func() redis.UniversalClient { return server.Client() },
+		"not cloned": func() redis.UniversalClient { return server.NewClient(usedAsItIs) },
+		"wrapped":    func() redis.UniversalClient { return wrappedClient{server.Client()} },
+		"Cluster":    func() redis.UniversalClient { return cluster.Client() },
+	}
+	hooks := map[string]prefixHook{"in place": {}, "restoring": {restores: true}, "without pipelines": {skipsPipelines: true}}
+
+	for clientName, newClient := range clients {
+		for hookName, hook := range hooks {
+			t.Run(clientName+"/"+hookName, func(t *testing.T) {
+				for _, hook.prefix = range []string{"a:", "{b}:"} {
+					rdb := newClient()
+					rdb.AddHook(hook)
+					store := open(t, rdb)
+					h := acquire(t, store, hold(t.Name()))
+					if newClient().Exists(t.Context(), hook.prefix+t.Name()).Val() != 1 {
+						t.Errorf("the lock is not stored under %q", hook.prefix)
+					}
+
+					// A subscription would not see the rewritten channel, so waiters must poll.
+					var busy *driver.NotAcquiredError
+					if _, err := store.Acquire(t.Context(), hold(t.Name())); !errors.As(err, &busy) || !busy.Silent {
+						t.Errorf("got %#v, want a refusal without notifications", err)
+					}
+					must(t, errorOf(store.Extend(t.Context(), h)))
+					must(t, errorOf(store.Release(t.Context(), h, driver.After{Keep: time.Minute, Result: []byte(hook.prefix)})))
+				}
+			})
+		}
+	}
+}
+
+// A hook that leaves scripts alone must not apply to plain commands either.
+func TestHooks_PartialRewritingAppliesToNone(t *testing.T) {
+	t.Parallel()
+	rdb := redistest.Start(t).NewClient(usedAsItIs)
+	rdb.AddHook(prefixHook{prefix: "a:", skipsScripts: true})
+	store := open(t, rdb)
+
+	h := acquire(t, store, hold("k"))
+	want(t, errorOf(store.Acquire(t.Context(), waiting(hold("k")))), driver.ErrNotAcquired)
+	must(t, release(store, h))
+}
+
+func TestHooks_UnsafeOnesAreRefused(t *testing.T) {
+	t.Parallel()
+	server, cluster := redistest.Start(t), redistest.StartCluster(t, 1, 0)
+	hooked := func(rdb redis.UniversalClient, hook prefixHook) redis.UniversalClient {
+		hook.prefix = "a:"
+		rdb.AddHook(hook)
+		return rdb
+	}
+	onNodes := cluster.Client()
+	onNodes.OnNewNode(func(node *redis.Client) { hooked(node, prefixHook{}) })
+
+	for reason, rdb := range map[string]redis.UniversalClient{
+		"exactly the KEYS":         hooked(server.Client(), prefixHook{prefixesScript: true}),
+		"differently in pipelines": hooked(server.Client(), prefixHook{skipsPipelines: true}),
+		"both ReadOnly":            hooked(cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadOnly = true }), prefixHook{}),
+		"on the nodes":             onNodes,
+	} {
+		h := hold("k")
+		if reason == "differently in pipelines" {
+			h.Replicas, h.ReplicaTimeout = 1, time.Millisecond
+		}
+		_, err := open(t, rdb).Acquire(t.Context(), h)
+		want(t, err, driver.ErrInvalidOption)
+		wantText(t, err, reason)
+	}
+}
+
+func TestHooks_SeeNoSecrets(t *testing.T) {
+	t.Parallel()
+	rdb, hook := redistest.Start(t).NewClient(usedAsItIs), &printingHook{}
+	rdb.AddHook(hook)
+	store := open(t, rdb)
+
+	h, joined := acquire(t, store, hold("k")), hold("k")
+	joined.Join = h.Owner
+	must(t, release(store, acquire(t, store, joined)))
+	must(t, errorOf(store.Extend(t.Context(), h)))
+	must(t, errorOf(store.Release(t.Context(), h, driver.After{Keep: time.Minute, Result: []byte("card 4242")})))
+
+	printed := hook.printed.String()
+	if !strings.Contains(printed, "SET k ? NX") {
+		t.Fatalf("the hook has not seen the acquisition:\n%s", printed)
+	}
+	for _, secret := range []string{h.Owner, joined.Owner, "card 4242"} {
+		if strings.Contains(printed, secret) {
+			t.Errorf("the hook has seen %q", secret)
+		}
+	}
+}

@@ -1,0 +1,327 @@
+package redisstore_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+)
+
+func wantOutage(t *testing.T, store driver.Backend, key string) {
+	t.Helper()
+	within(t, driver.TripLimit+notHeldUp, func() {
+		if _, err := store.Acquire(t.Context(), hold(key)); !driver.IsOutage(err) {
+			t.Errorf("got %v, want an outage", err)
+		}
+	})
+}
+
+// wantNoOutage expects an acquisition to fail in time, without evidence of an outage.
+func wantNoOutage(t *testing.T, store driver.Backend, h driver.Hold) (err error) {
+	t.Helper()
+	within(t, driver.TripLimit+notHeldUp, func() { _, err = store.Acquire(t.Context(), h) })
+	want(t, err, driver.ErrInconclusive)
+	return err
+}
+
+// The first call that meets a dead or hung server reports the outage.
+func TestOutage_ServerIsDown(t *testing.T) {
+	t.Parallel()
+	tests := map[string]func(*testing.T){}
+	for name, fail := range map[string]func(*redistest.Server){"killed": (*redistest.Server).Kill, "hung": (*redistest.Server).Pause} {
+		tests[name] = func(t *testing.T) {
+			server := redistest.Start(t)
+			used, usedWrapped := open(t, server.Client()), open(t, wrappedClient{server.Client()})
+			warm(t, used)
+			warm(t, usedWrapped)
+			fail(server)
+
+			var all sync.WaitGroup
+			for _, store := range []driver.Backend{used, usedWrapped, open(t, server.Client())} {
+				all.Go(func() { wantOutage(t, store, "k") })
+			}
+			all.Wait()
+		}
+	}
+	tests["demoted"] = func(t *testing.T) {
+		server := redistest.Start(t)
+		store := open(t, server.Client())
+		warm(t, store)
+		demote(t, server, redistest.Start(t))
+		wantOutage(t, store, "k")
+	}
+	tests["whole Cluster, at the start"] = func(t *testing.T) {
+		cluster := redistest.StartCluster(t, 2, 0)
+		store := open(t, cluster.Client())
+		for _, node := range cluster.Nodes() {
+			node.Kill()
+		}
+		wantOutage(t, store, "k")
+	}
+	runConcurrently(t, tests)
+}
+
+func demote(t *testing.T, server, master *redistest.Server) {
+	t.Helper()
+	must(t, server.Client().Do(t.Context(), "REPLICAOF", "127.0.0.1", master.Port()).Err())
+}
+
+// A wrong set-up is an error that names it, and not an outage.
+func TestNoOutage_WrongSetup(t *testing.T) {
+	t.Parallel()
+	cert := redistest.NewCertificate(t)
+	server, tlsAddr := redistest.StartTLS(t, cert)
+	set := redistest.StartSentinel(t, 1, 1)
+	noEval := redistest.Start(t, redistest.WithArgs("--rename-command", "EVAL", ""))
+	anonymous, distrustful := cert.Config(), cert.Config()
+	anonymous.Certificates, distrustful.RootCAs = nil, nil
+
+	tests := map[string]func(*testing.T){}
+	for name, c := range map[string]struct {
+		configure func(*redis.Options)
+		text      string
+	}{
+		"DB out of range":       {func(o *redis.Options) { o.DB = 99 }, "DB index"},
+		"a sentinel's address":  {func(o *redis.Options) { o.Addr = set.Sentinels()[0].Addr() }, "sentinel"},
+		"a replica's address":   {func(o *redis.Options) { o.Addr = set.Nodes()[1].Addr() }, "replica"},
+		"EVAL renamed":          {func(o *redis.Options) { o.Addr = noEval.Addr() }, "EVAL"},
+		"no client certificate": {func(o *redis.Options) { o.Addr, o.TLSConfig = tlsAddr, anonymous }, "certificate"},
+		"unknown authority":     {func(o *redis.Options) { o.Addr, o.TLSConfig = tlsAddr, distrustful }, "certificate"},
+		"TLS missing":           {func(o *redis.Options) { o.Addr = tlsAddr }, "expects TLS"},
+		"TLS on a plain port":   {func(o *redis.Options) { o.TLSConfig = cert.Config() }, "without TLS"},
+		"no port":               {func(o *redis.Options) { o.Addr = "127.0.0.1" }, "missing port"},
+	} {
+		tests[name] = func(t *testing.T) {
+			wantText(t, wantNoOutage(t, open(t, server.NewClient(c.configure)), waiting(hold("k"))), c.text)
+		}
+	}
+	runConcurrently(t, tests)
+}
+
+// Trouble inside the client says nothing about the server, and never holds up a call beyond 2 s.
+func TestNoOutage_ClientIsInTheWay(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+
+	runConcurrently(t, map[string]func(*testing.T){
+		"pool exhausted": func(t *testing.T) {
+			rdb := server.NewClient(func(o *redis.Options) { o.PoolSize = 1 })
+			conn := rdb.Conn()
+			defer conn.Close()
+			must(t, conn.Ping(t.Context()).Err())
+			want(t, wantNoOutage(t, open(t, rdb), waiting(hold("k"))), driver.ErrUnsent)
+		},
+		"Limiter refuses": func(t *testing.T) {
+			rdb := server.NewClient(func(o *redis.Options) { o.Limiter = limiter{errors.New("rate limit")} })
+			err := wantNoOutage(t, open(t, rdb), hold("k"))
+			want(t, err, driver.ErrUnsent)
+			wantText(t, err, "rate limit")
+		},
+		"credentials service is down": func(t *testing.T) {
+			rdb := server.NewClient(func(o *redis.Options) {
+				o.CredentialsProviderContext = func(context.Context) (string, string, error) {
+					return "", "", &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("token service refused")}
+				}
+			})
+			wantText(t, wantNoOutage(t, open(t, rdb), hold("k")), "token service")
+		},
+		"credentials provider blocks": func(t *testing.T) {
+			store := open(t, server.NewClient(func(o *redis.Options) {
+				o.CredentialsProvider = func() (string, string) {
+					time.Sleep(6 * time.Second)
+					return "", ""
+				}
+			}))
+			within(t, driver.TripLimit+notHeldUp, func() { want(t, release(store, hold("k")), driver.ErrInconclusive) })
+		},
+		"all idle connections are dead": func(t *testing.T) {
+			rdb, forget := forgetful(t, server)
+			fillPool(t, rdb, 20)
+			forget()
+			wantNoOutage(t, open(t, rdb), waiting(hold("k")))
+		},
+	})
+}
+
+// go-redis asks the sentinels for each new connection. Their failure is not the master's.
+func TestNoOutage_SentinelsFail(t *testing.T) {
+	t.Parallel()
+	tests := map[string]func(*testing.T){}
+	for name, fail := range map[string]func(sentinels []*redistest.Server){
+		"one of three hangs": func(sentinels []*redistest.Server) { sentinels[0].Pause() },
+		"all are dead": func(sentinels []*redistest.Server) {
+			for _, sentinel := range sentinels {
+				sentinel.Kill()
+			}
+		},
+	} {
+		tests[name] = func(t *testing.T) {
+			set := redistest.StartSentinel(t, 0, 3)
+			used := open(t, set.Client())
+			warm(t, used)
+			fail(set.Sentinels())
+			must(t, set.Nodes()[0].Client().ClientKillByFilter(t.Context(), "TYPE", "normal").Err())
+
+			var all sync.WaitGroup
+			for _, store := range []driver.Backend{used, open(t, set.Client())} {
+				all.Go(func() {
+					for range 2 {
+						if _, err := store.Acquire(t.Context(), hold(driver.NewOwner())); driver.IsOutage(err) {
+							t.Errorf("outage reported for a healthy master: %v", err)
+						}
+					}
+				})
+			}
+			all.Wait()
+		}
+	}
+	runConcurrently(t, tests)
+}
+
+// Stale connections go unnoticed, however many there are.
+func TestStaleConnections(t *testing.T) {
+	t.Parallel()
+	const idle = 60
+
+	runConcurrently(t, map[string]func(*testing.T){
+		"closed by the server, with TLS": func(t *testing.T) {
+			cert := redistest.NewCertificate(t)
+			server, addr := redistest.StartTLS(t, cert)
+			rdb := server.NewClient(func(o *redis.Options) { o.Addr, o.TLSConfig, o.PoolSize = addr, cert.Config(), idle })
+			store := open(t, rdb)
+			warm(t, store)
+			fillPool(t, rdb, idle)
+			must(t, server.Client().ClientKillByFilter(t.Context(), "TYPE", "normal").Err())
+			warm(t, store)
+		},
+		"failover behind one name": func(t *testing.T) {
+			servers := redistest.StartN(t, 2)
+			var current atomic.Pointer[redistest.Server]
+			current.Store(servers[0])
+			rdb := servers[0].NewClient(func(o *redis.Options) {
+				o.PoolSize = idle
+				o.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+					return new(net.Dialer).DialContext(ctx, network, current.Load().Addr())
+				}
+			})
+			store := open(t, rdb)
+			warm(t, store)
+			fillPool(t, rdb, idle)
+			demote(t, servers[0], servers[1])
+			current.Store(servers[1])
+			warm(t, store)
+		},
+	})
+}
+
+// The first lock works wherever a plain command does within 2 s, and its connection is kept.
+func TestSlowSetup(t *testing.T) {
+	t.Parallel()
+	server, cert := redistest.Start(t), redistest.NewCertificate(t)
+	check := func(t *testing.T, proxy *redistest.Proxy, distance time.Duration, configure func(*redis.Options)) {
+		proxy.Latency(distance)
+		store := open(t, proxy.NewClient(configure))
+		acquire(t, store, hold(t.Name()))
+		within(t, distance+notHeldUp, func() { acquire(t, store, hold(t.Name()+"/second")) })
+	}
+
+	runConcurrently(t, map[string]func(*testing.T){
+		"300 ms": func(t *testing.T) { check(t, server.Proxy(t), 300*time.Millisecond, nil) },
+		"150 ms with TLS and a DB": func(t *testing.T) {
+			check(t, server.TLSProxy(t, cert).Proxy(t), 150*time.Millisecond, func(o *redis.Options) { o.TLSConfig, o.DB = cert.Config(), 1 })
+		},
+		"credentials take 1 s": func(t *testing.T) {
+			check(t, server.Proxy(t), 0, func(o *redis.Options) {
+				o.CredentialsProvider = func() (string, string) {
+					time.Sleep(time.Second)
+					return "", ""
+				}
+			})
+		},
+		"20 calls at once at 300 ms": func(t *testing.T) {
+			proxy := server.Proxy(t)
+			proxy.Latency(300 * time.Millisecond)
+			store := open(t, proxy.NewClient(nil))
+			must(t, errorOf(open(t, server.Client()).Inspect(t.Context(), driver.Key{Name: "load the script"})))
+
+			var all sync.WaitGroup
+			for i := range 20 {
+				all.Go(func() { want(t, errorOf(store.Inspect(t.Context(), driver.Key{Name: fmt.Sprint(i)})), nil) })
+			}
+			all.Wait()
+		},
+	})
+}
+
+// 400 locks a second need more connections than these pools have, unless they share pipelines.
+func TestSmallPoolUnderLoad(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	tests := map[string]func(*testing.T){}
+	for pool, distance := range map[int]time.Duration{20: 80 * time.Millisecond, 2: 10 * time.Millisecond} {
+		tests[fmt.Sprint("pool of ", pool)] = func(t *testing.T) {
+			proxy := server.Proxy(t)
+			proxy.Latency(distance)
+			store := open(t, proxy.NewClient(func(o *redis.Options) { o.PoolSize = pool }))
+
+			var all sync.WaitGroup
+			var failed atomic.Int32
+			began := time.Now()
+			for i := range 1200 {
+				time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / 400)))
+				all.Go(func() {
+					h := hold(fmt.Sprint(pool, ":", i))
+					if errorOf(store.Acquire(t.Context(), h)) != nil || release(store, h) != nil {
+						failed.Add(1)
+					}
+				})
+			}
+			all.Wait()
+			if n := failed.Load(); n > 0 {
+				t.Errorf("%d of 1200 locks failed", n)
+			}
+		}
+	}
+	runConcurrently(t, tests)
+}
+
+// A process starts while one master is down. Only the keys of that master are affected.
+func TestCluster_StartWithFailedMaster(t *testing.T) {
+	t.Parallel()
+	tests := map[string]func(*testing.T){}
+	for name, fail := range map[string]func(*redistest.Server){"killed": (*redistest.Server).Kill, "hung": (*redistest.Server).Pause} {
+		tests[name] = func(t *testing.T) {
+			cluster := redistest.StartCluster(t, 3, 0, redistest.WithArgs("--cluster-require-full-coverage", "no"))
+			failed, healthyKey := cluster.MasterFor("any"), "k"
+			for cluster.MasterFor(healthyKey) == failed {
+				healthyKey += "k"
+			}
+			witness := cluster.MasterFor(healthyKey).Client()
+			fail(failed)
+			eventually(t, "the master is marked as failed", func() bool {
+				return strings.Contains(witness.ClusterNodes(t.Context()).Val(), "master,fail ")
+			})
+
+			// go-redis 9.24 runs one lookup of the slots at a time, and may pick the hung node for it.
+			store := open(t, cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadTimeout = time.Second }))
+			healthyStore{t, store}.mustAcquire(hold(healthyKey))
+			wantOutage(t, store, "any")
+
+			healthyNode := store.Node(driver.Key{Name: healthyKey})
+			if healthyNode == "" || healthyNode == store.Node(driver.Key{Name: "any"}) {
+				t.Errorf("the healthy master is called %q, so it would share a breaker", healthyNode)
+			}
+		}
+	}
+	runConcurrently(t, tests)
+}
