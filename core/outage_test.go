@@ -16,9 +16,9 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// Without a fallback those who may wait outlast an outage that is longer than all that is tried once, also those who come in the
-// middle of it.
-func TestCallersWaitUntilRedisIsBack(t *testing.T) {
+// Without a fallback, waiters outlast an outage that is longer than one backend call, even if they
+// arrive during it.
+func TestOutage_WaitersOutlastIt(t *testing.T) {
 	for name, outage := range map[string]struct{ begin, end func(*redistest.Server) }{
 		"dead":    {(*redistest.Server).Kill, (*redistest.Server).Restart},
 		"hanging": {(*redistest.Server).Pause, (*redistest.Server).Resume},
@@ -30,7 +30,7 @@ func TestCallersWaitUntilRedisIsBack(t *testing.T) {
 			holder := acquire(t, first, "order:42")
 			var served atomic.Int32
 			var callers sync.WaitGroup
-			come := func() { // fifteen, in three processes
+			startWaiters := func() { // fifteen, in three processes
 				for range 3 {
 					locks := newLocks(t, core.Redis(server.NewClient(nil)), core.WithWait(time.Minute))
 					for range 5 {
@@ -44,20 +44,20 @@ func TestCallersWaitUntilRedisIsBack(t *testing.T) {
 					}
 				}
 			}
-			come()
+			startWaiters()
 			eventually(t, 10*time.Second, "they wait", func() bool {
 				info, err := first.Inspect(t.Context(), "order:42")
 				return err == nil && info.Waiters == 3
 			})
 			outage.begin(server)
-			come()
+			startWaiters()
 			time.Sleep(driver.TripLimit + 500*time.Millisecond)
 			if n := served.Load(); n > 0 {
-				t.Errorf("%d were served while Redis was away", n)
+				t.Errorf("%d acquired during the outage", n)
 			}
 			outage.end(server)
 			back := time.Now()
-			_ = holder.Release(t.Context()) // a server that died does not know it any more
+			_ = holder.Release(t.Context()) // a restarted server has lost it
 			callers.Wait()
 			if took := time.Since(back); served.Load() != 30 || took > 10*time.Second {
 				t.Errorf("%d of 30 were served, the last of them %v after Redis was back", served.Load(), took)
@@ -66,8 +66,8 @@ func TestCallersWaitUntilRedisIsBack(t *testing.T) {
 	}
 }
 
-// Nobody has the key, and Redis says nothing at all: that is no reason to tell a caller that somebody has it.
-func TestSilenceIsNotTakenForAHolder(t *testing.T) {
+// The key is free and Redis does not reply. The error must not claim that the key is held.
+func TestOutage_SilenceIsNotBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
 			time.Sleep(driver.TripLimit)
@@ -96,17 +96,17 @@ func TestSilenceIsNotTakenForAHolder(t *testing.T) {
 	})
 }
 
-// twice is a store on a network that repeats: its grants were asked for twice, and the older question is late.
-type twice struct{ bent }
+// repeatingBackend marks every grant as Repeated, so an earlier request may still arrive.
+type repeatingBackend struct{ bent }
 
-func (b twice) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (b repeatingBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	grant, err := b.bent.Acquire(ctx, h)
 	grant.Repeated = true
 	return grant, err
 }
 
-// The older question arrives when everything else about it is over.
-func TestALateQuestionLocksNothingForLong(t *testing.T) {
+// The earlier request arrives after the lease has ended.
+func TestRepeatedAcquire_LateRequestIsRolledBack(t *testing.T) {
 	for name, use := range map[string]func(t *testing.T, locks *core.Locks, store core.Backend){
 		"the release was repeated as well": func(t *testing.T, locks *core.Locks, _ core.Backend) {
 			wantErr(t, acquire(t, locks, "order:42").Release(t.Context()), core.ErrUnavailable)
@@ -132,11 +132,11 @@ func TestALateQuestionLocksNothingForLong(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				store := core.Local()
-				var asked driver.Hold
+				var request driver.Hold
 				var releases atomic.Int32
-				locks := newLocks(t, twice{bent{store, func(call string, h driver.Hold) error {
+				locks := newLocks(t, repeatingBackend{bent{store, func(call string, h driver.Hold) error {
 					if call == "acquire" {
-						asked = h
+						request = h
 					} else if call == "release" && releases.Add(1) == 1 {
 						return core.ErrUnavailable
 					}
@@ -144,7 +144,7 @@ func TestALateQuestionLocksNothingForLong(t *testing.T) {
 				}}})
 				use(t, locks, store)
 				time.Sleep(time.Second)
-				_, err := store.Acquire(t.Context(), asked)
+				_, err := store.Acquire(t.Context(), request)
 				must(t, err)
 				began := time.Now()
 				release(t, acquire(t, newLocks(t, store), "order:42", core.WithWait(time.Minute)))
@@ -156,16 +156,16 @@ func TestALateQuestionLocksNothingForLong(t *testing.T) {
 	}
 }
 
-// outage is a store that can be away. What was asked of it last before it went was done, but not answered.
+// outage is a backend that can be down. It then still executes acquisitions, but does not reply.
 type outage struct {
 	bent
-	away atomic.Bool
+	down atomic.Bool
 }
 
 func newOutage(store core.Backend) *outage {
 	o := &outage{}
 	o.bent = bent{store, func(call string, h driver.Hold) error {
-		if !o.away.Load() {
+		if !o.down.Load() {
 			return nil
 		}
 		if call == "acquire" {
@@ -185,31 +185,32 @@ func wantResult(t *testing.T, err error, result string) {
 	}
 }
 
-// The store is away when the work is done, and has forgotten the lock when it is back. Who waits must not do the work again.
-func TestCompletedWorkIsNotDoneAgainAfterAnOutage(t *testing.T) {
-	for name, opt := range map[string]core.Option{"in order": core.WithFair(), "in no order": nil} {
+// The backend is down when the work completes, and the lock has expired when it recovers. Waiters
+// must not run the work again.
+func TestOutage_LocalWaitersGetResult(t *testing.T) {
+	for name, opt := range map[string]core.Option{"in order": core.WithFair(), "unordered": nil} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				for i := range 50 {
 					store := newOutage(core.Local())
 					locks := newLocks(t, store, core.WithTTL(time.Second))
 					lease := acquire(t, locks, "order:42", opt)
-					answers := make(chan error, 2)
+					results := make(chan error, 2)
 					ask := func() {
 						_, err := locks.Acquire(t.Context(), "order:42", core.WithWait(time.Minute), opt)
-						answers <- err
+						results <- err
 					}
 					go ask()
 					time.Sleep(200 * time.Millisecond)
-					store.away.Store(true)
+					store.down.Store(true)
 					wantErr(t, lease.Complete(t.Context(), []byte("paid"), time.Hour), core.ErrUnavailable)
 					go ask()
 					time.Sleep(3*time.Second + time.Duration(i)*7*time.Millisecond)
-					store.away.Store(false)
+					store.down.Store(false)
 					for range 2 {
 						var busy *core.NotAcquiredError
-						if err := <-answers; !errors.As(err, &busy) || string(busy.Result) != "paid" {
-							t.Fatalf("the work is done, and who waits is told %v", err)
+						if err := <-results; !errors.As(err, &busy) || string(busy.Result) != "paid" {
+							t.Fatalf("the waiter got %v, want the result", err)
 						}
 					}
 				}
@@ -218,31 +219,31 @@ func TestCompletedWorkIsNotDoneAgainAfterAnOutage(t *testing.T) {
 	}
 }
 
-// As above, for a lock that was asked for twice, and another process waits for the key.
-func TestCompletedWorkIsNotDoneAgainElsewhere(t *testing.T) {
+// As above, but the acquisition was repeated and the waiter is in another process.
+func TestOutage_RemoteWaiterGetsResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		large := strings.Repeat("paid", 1<<20) // so that it is not sent all the time
+		large := strings.Repeat("paid", 1<<20) // large results are retried slowly
 		for i := range 10 {
 			store := newOutage(core.Local())
-			lease := acquire(t, newLocks(t, twice{store.bent}), "order:42")
-			answer := make(chan error, 1)
+			lease := acquire(t, newLocks(t, repeatingBackend{store.bent}), "order:42")
+			reply := make(chan error, 1)
 			go func() {
 				_, err := newLocks(t, store.Backend).Acquire(t.Context(), "order:42", core.WithWait(time.Minute))
-				answer <- err
+				reply <- err
 			}()
 			time.Sleep(10 * time.Millisecond)
-			store.away.Store(true)
+			store.down.Store(true)
 			wantErr(t, lease.Complete(t.Context(), []byte(large), time.Hour), core.ErrUnavailable)
 			time.Sleep(time.Second + time.Duration(i)*100*time.Millisecond)
-			store.away.Store(false)
-			wantResult(t, <-answer, large)
+			store.down.Store(false)
+			wantResult(t, <-reply, large)
 		}
 	})
 }
 
-// What was completed in an outage reaches the store soon after it, whatever else is to be cleared away, and is not given up when an
-// attempt has the key that nobody waits for.
-func TestCompletedWorkIsKnownSoonAfterAnOutage(t *testing.T) {
+// A result from an outage is stored soon after recovery, even if many rollbacks are pending and an
+// abandoned attempt holds the key.
+func TestOutage_ResultIsStoredSoonAfter(t *testing.T) {
 	for _, long := range []time.Duration{10 * time.Second, 2 * time.Minute} {
 		t.Run(long.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { completedInAnOutage(t, 0, core.ErrUnavailable, long) })
@@ -253,22 +254,22 @@ func TestCompletedWorkIsKnownSoonAfterAnOutage(t *testing.T) {
 	})
 }
 
-func completedInAnOutage(t *testing.T, work time.Duration, told error, long time.Duration) {
+func completedInAnOutage(t *testing.T, work time.Duration, expected error, long time.Duration) {
 	store := newOutage(core.Local())
 	locks := newLocks(t, store, core.WithTTL(5*time.Second))
 	lease := acquire(t, locks, "order:42")
-	store.away.Store(true)
+	store.down.Store(true)
 	for i := range 5000 {
 		go func() { _, _ = locks.Acquire(context.Background(), fmt.Sprint("order:", 100+i)) }()
 	}
 	time.Sleep(work)
 	result := []byte("paid")
-	wantErr(t, lease.Complete(t.Context(), result, time.Hour), told)
-	copy(result, "free") // it is the caller's own again
+	wantErr(t, lease.Complete(t.Context(), result, time.Hour), expected)
+	copy(result, "free") // the caller may reuse the slice
 	time.Sleep(long)
 	_, err := store.Backend.Acquire(t.Context(), driver.Hold{Key: driver.Key{Name: "order:42"}, Owner: driver.NewOwner(), TTL: time.Second})
 	must(t, err)
-	store.away.Store(false)
+	store.down.Store(false)
 	time.Sleep(2 * time.Second)
 	for _, locks := range []*core.Locks{locks, newLocks(t, store)} {
 		_, err = locks.Acquire(t.Context(), "order:42")
@@ -276,8 +277,9 @@ func completedInAnOutage(t *testing.T, work time.Duration, told error, long time
 	}
 }
 
-// A process stood still past its lease, and the same request has come again by the time the work is done. Redis has granted that one.
-func TestALateResultBesideARepetition(t *testing.T) {
+// A process was paused past its TTL, and a duplicate request is granted the key just as the work
+// completes.
+func TestComplete_LateWithConcurrentDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		locks := newLocks(t, bent{store, func(string, driver.Hold) error {
@@ -286,22 +288,22 @@ func TestALateResultBesideARepetition(t *testing.T) {
 		}})
 		lease := acquire(t, locks, "order:42", core.WithTTL(time.Second), core.WithoutRenewal())
 		time.Sleep(time.Second)
-		answer := make(chan error)
+		reply := make(chan error)
 		go func() {
 			_, err := locks.Acquire(context.Background(), "order:42")
-			answer <- err
+			reply <- err
 		}()
 		time.Sleep(5 * time.Millisecond)
 		wantErr(t, lease.Complete(t.Context(), []byte("paid"), time.Hour), core.ErrLost)
-		wantResult(t, <-answer, "paid")
+		wantResult(t, <-reply, "paid")
 		time.Sleep(time.Second)
 		_, err := newLocks(t, store).Acquire(t.Context(), "order:42")
 		wantResult(t, err, "paid")
 	})
 }
 
-// The server's password was changed, and the client has the old one for a while.
-func TestCompletedWorkIsKnownOnceTheServerAllowsIt(t *testing.T) {
+// The server's password was changed, and the client keeps the old one for a while.
+func TestComplete_RetriedAfterDenial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var denies atomic.Bool
 		store := core.Local()
@@ -315,7 +317,7 @@ func TestCompletedWorkIsKnownOnceTheServerAllowsIt(t *testing.T) {
 		denies.Store(true)
 		wantErr(t, lease.Complete(t.Context(), []byte("paid"), time.Hour), core.ErrDenied)
 		if lost := locks.Losses(); len(lost) != 1 || lost[0].Reason != "denied" {
-			t.Errorf("nobody is told: %+v", lost)
+			t.Errorf("losses: %+v, want one denial", lost)
 		}
 		time.Sleep(time.Minute)
 		denies.Store(false)
@@ -325,8 +327,9 @@ func TestCompletedWorkIsKnownOnceTheServerAllowsIt(t *testing.T) {
 	})
 }
 
-// A server may never take a large result, or not in time. To send it all the time would leave no room for others.
-func TestALargeResultIsNotSentAllTheTime(t *testing.T) {
+// A server may never accept a large result in time. Retrying it constantly would starve other
+// calls.
+func TestComplete_LargeResultBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent atomic.Int32
 		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
@@ -344,8 +347,9 @@ func TestALargeResultIsNotSentAllTheTime(t *testing.T) {
 	})
 }
 
-// The lock was taken away, and somebody else is at work: who asks here has to wait for that one's result too.
-func TestAResultThatComesTooLateGivesWay(t *testing.T) {
+// The lock was forced and another process is working. Local callers must wait for that process's
+// result.
+func TestComplete_LateResultYieldsToNewHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		locks, other := newLocks(t, store), newLocks(t, store)
@@ -360,28 +364,28 @@ func TestAResultThatComesTooLateGivesWay(t *testing.T) {
 	})
 }
 
-// The cooldown is over before the store is back, and the lock's TTL is not.
-func TestACooldownThatEndsInAnOutageLocksNothing(t *testing.T) {
+// The cooldown ends during the outage, but the lock's TTL does not.
+func TestOutage_ExpiredCooldownFreesKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newOutage(core.Local())
 		lease := acquire(t, newLocks(t, store), "order:42", core.WithTTL(time.Hour))
-		store.away.Store(true)
+		store.down.Store(true)
 		wantErr(t, lease.ReleaseAfter(t.Context(), time.Second), core.ErrUnavailable)
 		time.Sleep(5 * time.Second)
-		store.away.Store(false)
+		store.down.Store(false)
 		release(t, acquire(t, newLocks(t, store), "order:42", core.WithWait(6*time.Second)))
 	})
 }
 
-// Close has time, and the store is back soon. What was completed while it was away is known to it then.
-func TestCloseWaitsUntilCompletedWorkIsKnown(t *testing.T) {
+// Close waits until a result from the outage is stored, if it has the time.
+func TestClose_WaitsForPendingResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := newOutage(core.Local())
 		locks := newLocks(t, store)
 		lease := acquire(t, locks, "order:42")
-		store.away.Store(true)
+		store.down.Store(true)
 		wantErr(t, lease.Complete(t.Context(), []byte("paid"), time.Hour), core.ErrUnavailable)
-		time.AfterFunc(3*time.Second, func() { store.away.Store(false) })
+		time.AfterFunc(3*time.Second, func() { store.down.Store(false) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		must(t, locks.Close(ctx))
@@ -390,26 +394,27 @@ func TestCloseWaitsUntilCompletedWorkIsKnown(t *testing.T) {
 	})
 }
 
-// frees notes whether a key was to be free again.
-type frees struct {
+// freeRecorder records whether a release would have freed the key.
+type freeRecorder struct {
 	*outage
 	freed atomic.Bool
 }
 
-func (f *frees) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (f *freeRecorder) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	if after.Keep == 0 {
 		f.freed.Store(true)
 	}
 	return f.outage.Release(ctx, h, after)
 }
 
-// Close has no time, and says so. It leaves the key to its TTL: who has it before that does the work again.
-func TestCloseTellsOfWorkThatMayBeDoneAgain(t *testing.T) {
+// Close runs out of time and says so. It leaves the key to expire, because freeing it would let the
+// work run again sooner.
+func TestClose_ReportsUnstoredCompletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &frees{outage: newOutage(core.Local())}
+		store := &freeRecorder{outage: newOutage(core.Local())}
 		locks := newLocks(t, store)
 		lease := acquire(t, locks, "order:42")
-		store.away.Store(true)
+		store.down.Store(true)
 		wantErr(t, lease.ReleaseAfter(t.Context(), time.Hour), core.ErrUnavailable)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -421,8 +426,8 @@ func TestCloseTellsOfWorkThatMayBeDoneAgain(t *testing.T) {
 	})
 }
 
-// A caller that wants replicas, which are away, keeps nobody waiting who wants none.
-func TestWhoWantsTooMuchDoesNotStandInTheWay(t *testing.T) {
+// A caller whose replicas are down does not block callers that need none.
+func TestWithReplicas_FailureDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, bent{core.Local(), func(_ string, h driver.Hold) error {
 			if h.Replicas > 0 {
@@ -438,8 +443,9 @@ func TestWhoWantsTooMuchDoesNotStandInTheWay(t *testing.T) {
 	})
 }
 
-// A short lease that a silent Redis ends before its first renewal is given up is not told as one that nobody has renewed.
-func TestAShortLeaseTellsThatRedisWasSilent(t *testing.T) {
+// A short lease expires while its renewal waits for a silent Redis. The loss is attributed to the
+// outage.
+func TestOutage_ShortLeaseReportsCause(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	locks := newLocks(t, core.Redis(server.Client()))
@@ -448,13 +454,14 @@ func TestAShortLeaseTellsThatRedisWasSilent(t *testing.T) {
 	<-lease.Context().Done()
 	wantErr(t, context.Cause(lease.Context()), core.ErrLost, core.ErrUnavailable)
 	if losses := locks.Losses(); len(losses) != 1 || losses[0].Reason != "unavailable" {
-		t.Errorf("told as %+v", losses)
+		t.Errorf("losses: %+v, want one outage", losses)
 	}
 	server.Resume()
 }
 
-// A writer whose question about replicas fails lets others of its process go first. Its place in Redis' line does not keep them out then.
-func TestWhoFailsForItsReplicasKeepsNobodyOut(t *testing.T) {
+// A writer that fails for lack of replicas lets local readers go first. Its ticket in Redis does
+// not block them.
+func TestWithReplicas_FailedWriterDoesNotBlockReaders(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	var fails atomic.Bool
@@ -472,7 +479,7 @@ func TestWhoFailsForItsReplicasKeepsNobodyOut(t *testing.T) {
 		_, err := locks.Acquire(ctx, "k", core.WithReplicas(1, 10*time.Millisecond))
 		wantErr(t, err, context.Canceled)
 	})
-	eventually(t, 10*time.Second, "the writer is in line", func() bool {
+	eventually(t, 10*time.Second, "the writer is queued", func() bool {
 		info, err := holder.Inspect(t.Context(), "k")
 		return err == nil && info.Waiters == 1
 	})
@@ -489,15 +496,16 @@ func TestWhoFailsForItsReplicasKeepsNobodyOut(t *testing.T) {
 	release(t, held)
 	select {
 	case <-served:
-	case <-time.After(900 * time.Millisecond): // a place counts for a second
+	case <-time.After(900 * time.Millisecond): // a ticket is valid for a second
 		t.Error("the reader waits beside a free key")
 	}
 	cancel()
 	callers.Wait()
 }
 
-// A writer whose replicas do not answer goes to the end of the line, and then gives up. Whoever is first by that asks for the key.
-func TestWhoIsLetPassIsServed(t *testing.T) {
+// A writer without replicas moves to the back of the queue and then gives up. The new first waiter
+// tries to acquire.
+func TestWithReplicas_NextWaiterProceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := newLocks(t, bent{core.Local(), func(call string, h driver.Hold) error {
 			if call == "acquire" && h.Replicas > 0 {

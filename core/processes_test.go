@@ -20,8 +20,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// Three processes of 200 goroutines add to a number in a plain file, read and written back under the lock and nothing
-// else. LATCHKIT_SOAK=60s runs it for longer.
+// Three processes of 200 goroutines increment a number in a file, guarded only by the lock.
+// LATCHKIT_SOAK=60s runs it for longer.
 func TestProcessesCountExactly(t *testing.T) {
 	const processes = 3
 	duration := 2 * time.Second
@@ -69,7 +69,7 @@ func countInProcess(addr, file string, d time.Duration) (int64, error) {
 	return strconv.ParseInt(text, 10, 64)
 }
 
-// TestChildCounts is one of the processes; by itself it has nothing to do.
+// TestChildCounts is one of those processes. It does nothing when run directly.
 func TestChildCounts(t *testing.T) {
 	args := strings.Fields(os.Getenv("LATCHKIT_CHILD"))
 	if len(args) != 3 {

@@ -14,15 +14,15 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// A failover that forgets the lock: its holder is told, and the next one has a greater fence.
-func TestSentinelFailoverForgets(t *testing.T) {
+// A failover loses the lock. Its holder is notified, and the next one gets a higher token.
+func TestSentinel_FailoverLosesLock(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	set := redistest.StartSentinel(t, 2, 3)
 	holder, other := newLocks(t, core.Redis(set.Client())), newLocks(t, core.Redis(set.Client()))
 	release(t, acquire(t, other, "warm"))
 
-	// The replicas stay behind.
+	// Cut off the replicas.
 	master := set.Nodes()[0].Client()
 	must(t, master.Do(ctx, "ACL", "SETUSER", "default", "-psync", "-sync").Err())
 	must(t, master.Do(ctx, "CLIENT", "KILL", "TYPE", "replica").Err())
@@ -51,15 +51,16 @@ func TestSentinelFailoverForgets(t *testing.T) {
 	select {
 	case <-lease.Context().Done():
 	case <-time.After(10 * time.Second):
-		t.Fatal("the holder was not told")
+		t.Fatal("the holder was not notified")
 	}
 	wantErr(t, context.Cause(lease.Context()), core.ErrLost)
 	wantErr(t, lease.Release(ctx), core.ErrLost)
 	release(t, next)
 }
 
-// With replicas that have the lock it outlives its master: the holder never notices, and others stay out. Waiters follow.
-func TestSentinelFailoverRemembers(t *testing.T) {
+// A replicated lock survives its master: the holder notices nothing, others stay excluded, and
+// waiters move to the new master.
+func TestSentinel_FailoverKeepsReplicatedLock(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	set := redistest.StartSentinel(t, 2, 3)
@@ -67,7 +68,7 @@ func TestSentinelFailoverRemembers(t *testing.T) {
 	lease := acquire(t, holder, "k", core.WithTTL(20*time.Second), core.WithReplicas(2, time.Second))
 	set.Nodes()[0].Kill()
 	set.WaitFailover(t)
-	eventually(t, 10*time.Second, "an answer of the new master", func() bool {
+	eventually(t, 10*time.Second, "a reply from the new master", func() bool {
 		_, err := other.Acquire(ctx, "k")
 		if err == nil {
 			t.Fatal("two holders")
@@ -102,8 +103,8 @@ func TestSentinelFailoverRemembers(t *testing.T) {
 	}
 }
 
-// A lock that too few replicas have in time is none, and nothing of it stays.
-func TestReplicasThatDoNotCome(t *testing.T) {
+// An acquisition that too few replicas acknowledge in time fails and is rolled back.
+func TestWithReplicas_TooFew(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	servers := redistest.StartN(t, 3, redistest.WithArgs("--repl-diskless-sync-delay", "0"))
@@ -124,10 +125,10 @@ func TestReplicasThatDoNotCome(t *testing.T) {
 	if !errors.Is(err, core.ErrUnavailable) || !strings.Contains(err.Error(), "1 of 2 replicas") {
 		t.Errorf("%v, want that 1 of 2 replicas have it", err)
 	}
-	eventually(t, 2*time.Second, "the lock is taken back", func() bool { return master.Exists(ctx, "k").Val() == 0 })
+	eventually(t, 2*time.Second, "the rollback", func() bool { return master.Exists(ctx, "k").Val() == 0 })
 }
 
-func TestReplicasOutOfRange(t *testing.T) {
+func TestWithReplicas_OutOfRange(t *testing.T) {
 	for _, o := range []core.Option{core.WithReplicas(-1, time.Second), core.WithReplicas(65, time.Second), core.WithReplicas(1, 0),
 		core.WithReplicas(1, 2*time.Second)} {
 		if _, err := core.New(core.Local(), o); !errors.Is(err, core.ErrInvalidOption) {
@@ -141,8 +142,8 @@ func TestReplicasOutOfRange(t *testing.T) {
 	release(t, acquire(t, locks, "k"))
 }
 
-// A client of some other kind is taken for one server, and obeys all the same.
-func TestWrappedClient(t *testing.T) {
+// A wrapped client also obeys the caller's deadline.
+func TestRedis_WrappedClient(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	type wrapper struct{ redis.UniversalClient }
@@ -162,13 +163,12 @@ func TestWrappedClient(t *testing.T) {
 	}
 }
 
-// A client that treats a Sentinel set as a Cluster of one: it shares counters with the other kind of client, and follows
-// a failover.
-func TestSentinelSetAsACluster(t *testing.T) {
+// A Cluster client of a Sentinel set excludes a failover client, and follows a failover.
+func TestSentinel_ClusterClient(t *testing.T) {
 	t.Parallel()
 	ctx := context.Background()
 	set := redistest.StartSentinel(t, 1, 3)
-	// redis.NewFailoverClusterClient is this, with a goroutine that its Close forgets.
+	// This is redis.NewFailoverClusterClient without the goroutine that its Close leaks.
 	var master atomic.Value
 	master.Store(set.Master().Addr())
 	rdb := redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {

@@ -9,18 +9,22 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// stall is a Tracer that keeps the engine from looking at its clock, as a process does that was stopped.
-type stall struct{ core.Tracer }
+// blockingTracer delays the engine, like a pause of the process.
+type blockingTracer struct{ core.Tracer }
 
-func (stall) AcquireStart(ctx context.Context, _ core.AcquireStart) context.Context { return ctx }
-func (stall) AcquireEnd(context.Context, core.AcquireEnd) any                       { return nil }
-func (stall) HoldStart(core.HoldStart)                                              { time.Sleep(600 * time.Millisecond) }
-func (stall) HoldEnd(core.HoldEnd)                                                  {}
-func (stall) ReleaseStart(ctx context.Context, _ core.ReleaseStart) context.Context { return ctx }
-func (stall) ReleaseEnd(context.Context, core.ReleaseEnd)                           {}
+func (blockingTracer) AcquireStart(ctx context.Context, _ core.AcquireStart) context.Context {
+	return ctx
+}
+func (blockingTracer) AcquireEnd(context.Context, core.AcquireEnd) any { return nil }
+func (blockingTracer) HoldStart(core.HoldStart)                        { time.Sleep(600 * time.Millisecond) }
+func (blockingTracer) HoldEnd(core.HoldEnd)                            {}
+func (blockingTracer) ReleaseStart(ctx context.Context, _ core.ReleaseStart) context.Context {
+	return ctx
+}
+func (blockingTracer) ReleaseEnd(context.Context, core.ReleaseEnd) {}
 
-// When the process goes on, the wait is over and so is the hold that it was for.
-func TestAWaitAndWhatItWasForEndTogether(t *testing.T) {
+// During a pause, both the wait and the hold that it waits for expire.
+func TestWait_EndsWithTheHoldDuringAPause(t *testing.T) {
 	t.Parallel()
 	for name, limit := range map[string]func() (context.Context, core.Option){
 		"wait": func() (context.Context, core.Option) {
@@ -47,7 +51,7 @@ func TestAWaitAndWhatItWasForEndTogether(t *testing.T) {
 					ended <- err
 				}()
 				time.Sleep(80 * time.Millisecond)
-				release(t, acquire(t, locks, "other", core.WithTracer(stall{})))
+				release(t, acquire(t, locks, "other", core.WithTracer(blockingTracer{})))
 				if err := <-ended; err != nil && !errors.Is(err, core.ErrNotAcquired) {
 					t.Error(err)
 				}

@@ -20,7 +20,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// fencedWrite is a store that refuses who comes with a smaller fence than it has seen.
+// fencedWrite is a resource that rejects a lower token than it has seen.
 var fencedWrite = redis.NewScript(`
 if tonumber(redis.call('GET', KEYS[1]) or '0') > tonumber(ARGV[1]) then
   return 'refused'
@@ -28,9 +28,9 @@ end
 redis.call('SET', KEYS[1], ARGV[1])
 return 'written'`)
 
-// A process that renews its lease is stopped for longer than the TTL, and goes on. It learns that it has lost the
-// lease, its Release says so and takes the key from nobody, and a store with fences refuses its late write.
-func TestStoppedProcessLearnsItsLoss(t *testing.T) {
+// A holder is paused for longer than its TTL. When it resumes it learns that the lease is lost, its
+// Release does not free the new holder's key, and a fenced resource rejects its late write.
+func TestPausedProcess_LosesLease(t *testing.T) {
 	t.Parallel() // it mostly waits
 	server := redistest.Start(t)
 	rdb := server.Client()
@@ -43,17 +43,17 @@ func TestStoppedProcessLearnsItsLoss(t *testing.T) {
 		_ = holder.Process.Kill()
 		_ = holder.Wait()
 	}()
-	said := bufio.NewScanner(pipe)
-	says := func(prefix string) string {
-		for said.Scan() {
-			if rest, ok := strings.CutPrefix(said.Text(), prefix); ok {
+	output := bufio.NewScanner(pipe)
+	awaitLine := func(prefix string) string {
+		for output.Scan() {
+			if rest, ok := strings.CutPrefix(output.Text(), prefix); ok {
 				return rest
 			}
 		}
 		t.Fatalf("the process ended before it said %q", prefix)
 		return ""
 	}
-	if got := says("first write: "); got != "written" {
+	if got := awaitLine("first write: "); got != "written" {
 		t.Fatalf("the holder's write was %s", got)
 	}
 	must(t, holder.Process.Signal(syscall.SIGSTOP))
@@ -63,12 +63,12 @@ func TestStoppedProcessLearnsItsLoss(t *testing.T) {
 	}
 	must(t, rdb.LPush(t.Context(), "overtaken", 1).Err())
 	must(t, holder.Process.Signal(syscall.SIGCONT))
-	if got := says("late write: "); got != "refused" {
+	if got := awaitLine("late write: "); got != "refused" {
 		t.Errorf("the late write was %s", got)
 	}
-	for _, told := range []string{"context: ", "release: "} {
-		if got := says(told); got != "lost" {
-			t.Errorf("%s%s, want lost", told, got)
+	for _, expected := range []string{"context: ", "release: "} {
+		if got := awaitLine(expected); got != "lost" {
+			t.Errorf("%s%s, want lost", expected, got)
 		}
 	}
 	if rdb.Exists(t.Context(), "k").Val() != 1 {
@@ -77,21 +77,21 @@ func TestStoppedProcessLearnsItsLoss(t *testing.T) {
 	release(t, next)
 }
 
-// TestChildIsStopped is the process that is stopped; by itself it has nothing to do.
+// TestChildIsStopped is the paused process. It does nothing when run directly.
 func TestChildIsStopped(t *testing.T) {
 	addr := os.Getenv("LATCHKIT_STOPPED")
 	if addr == "" {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // should its parent die
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // in case its parent dies
 	defer cancel()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	locks := newLocks(t, core.Redis(rdb), core.WithTTL(time.Second))
 	lease := acquire(t, locks, "k")
 	write := func() string {
-		answer, err := fencedWrite.Run(ctx, rdb, []string{"store"}, lease.Fence()).Text()
+		reply, err := fencedWrite.Run(ctx, rdb, []string{"store"}, lease.Fence()).Text()
 		must(t, err)
-		return answer
+		return reply
 	}
 	word := func(err error) string {
 		if errors.Is(err, core.ErrLost) {

@@ -14,7 +14,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// allow gives a user of server the rights in the nth line of the documentation that does so.
+// allow applies the nth ACL line of docs/redis.md to the server.
 func allow(t *testing.T, server *redistest.Server, n int) {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/redis.md")
@@ -23,22 +23,24 @@ func allow(t *testing.T, server *redistest.Server, n int) {
 	}
 	lines := regexp.MustCompile(`(?m)^ACL SETUSER locks .*$`).FindAllString(strings.ReplaceAll(string(page), "shop:", "drivertest:"), -1)
 	if len(lines) <= n {
-		t.Fatalf("docs/redis.md has %d lines of rights", len(lines))
+		t.Fatalf("docs/redis.md has only %d ACL lines", len(lines))
 	}
 	server.SetUser("locks", strings.Fields(lines[n])[3:]...)
 }
 
-// A user with the documented rights and no others has all that locks need. So they run on every service that allows these commands.
-func TestServer(t *testing.T) {
+// The documented ACL is enough, so locks work on every service that allows these commands.
+func TestConformance_Server(t *testing.T) {
 	server := redistest.Start(t)
 	allow(t, server, 0)
 	run(t, server.NewClient(func(o *redis.Options) { o.Username, o.Password = "locks", "secret" }))
 }
 
-func TestCluster(t *testing.T) { run(t, documented(t, redistest.StartCluster(t, 3, 0))) }
+func TestConformance_Cluster(t *testing.T) {
+	run(t, documentedClient(t, redistest.StartCluster(t, 3, 0)))
+}
 
-// documented returns a client with the rights that the documentation gives on a Cluster.
-func documented(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient {
+// documentedClient returns a client with the documented ACL for a Cluster.
+func documentedClient(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient {
 	for _, node := range cluster.Nodes() {
 		allow(t, node, 0)
 		allow(t, node, 1)
@@ -46,7 +48,7 @@ func documented(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient {
 	return cluster.NewClient(func(o *redis.ClusterOptions) { o.Username, o.Password = "locks", "secret" })
 }
 
-func TestRightsForOptions(t *testing.T) {
+func TestACL_OptionalCommands(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 1, 1)
 	for _, node := range cluster.Nodes() {
@@ -59,7 +61,7 @@ func TestRightsForOptions(t *testing.T) {
 	}))
 	h := hold("k")
 	h.Key.Prefix, h.Replicas, h.ReplicaTimeout = "drivertest:", 1, time.Second
-	eventually(t, "a lock", func() bool { // a new replica may take its time
+	eventually(t, "a lock", func() bool { // a new replica needs time to sync
 		_, err := store.Acquire(t.Context(), h)
 		if errors.Is(err, driver.ErrDenied) {
 			t.Fatal(err)

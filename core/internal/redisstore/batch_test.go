@@ -20,14 +20,14 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// call is one of a store, with what is expected of it.
+// call is a call of the store together with its expected outcome.
 type call func(t *testing.T, s *redisstore.Store)
 
-// inOneTrip has the calls meet, in their order, behind a trip that is held up. They do so on a busy machine too, for the store's clock
-// stands still meanwhile.
-func inOneTrip(t *testing.T, rdb *redis.Client, calls ...call) {
+// inOnePipeline makes the calls share one pipeline, in order, by holding up the one before it. That
+// also works on a busy machine, because the store runs on a fake clock.
+func inOnePipeline(t *testing.T, rdb *redis.Client, calls ...call) {
 	t.Helper()
-	hook := &outside{rdb: rdb, work: make(chan func()), done: make(chan bool)}
+	hook := &gatedHook{rdb: rdb, work: make(chan func()), done: make(chan bool)}
 	defer close(hook.work)
 	go func() {
 		for f := range hook.work {
@@ -55,22 +55,23 @@ func inOneTrip(t *testing.T, rdb *redis.Client, calls ...call) {
 // blockerKey is the key of the pipeline that is held up. It never reaches the server.
 const blockerKey = "blocker"
 
-// outside is a hook that has another client carry out all commands once the gate is open, outside of the test's own time.
-type outside struct {
+// gatedHook waits for the gate, and then lets another client run the commands outside the synctest
+// bubble.
+type gatedHook struct {
 	rdb        *redis.Client
 	work       chan func()
 	done, gate chan bool
 }
 
-func (o *outside) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (o *outside) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+func (o *gatedHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (o *gatedHook) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error { return o.process(ctx, []redis.Cmder{cmd}) }
 }
-func (o *outside) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (o *gatedHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return o.process
 }
 
-func (o *outside) process(_ context.Context, cmds []redis.Cmder) (err error) {
+func (o *gatedHook) process(_ context.Context, cmds []redis.Cmder) (err error) {
 	if isDryRun(cmds) {
 		return nil
 	}
@@ -111,23 +112,23 @@ func releasing(h driver.Hold, awaited bool, outcome error) call {
 	}
 }
 
-// Callers that meet share commands, and each is told what has become of his own lock.
-func TestCallersThatMeet(t *testing.T) {
+// Concurrent callers share commands, and each gets the outcome for its own lock.
+func TestBatch_SharesCommands(t *testing.T) {
 	t.Parallel()
 	ctx, rdb := t.Context(), redistest.Start(t).Client()
 	store := open(t, rdb)
-	a, b, long, rival := hold("a"), hold("b"), hold("long"), hold("taken")
-	long.TTL, rival.TTL, rival.Fingerprint = time.Hour, 2*time.Hour, "the rival's"
-	acquire(t, store, rival)
+	a, b, long, competitor := hold("a"), hold("b"), hold("long"), hold("taken")
+	long.TTL, competitor.TTL, competitor.Fingerprint = time.Hour, 2*time.Hour, "the rival's"
+	acquire(t, store, competitor)
 	lives := func(key string, ttl time.Duration) {
 		t.Helper()
 		if left := rdb.PTTL(ctx, key).Val(); left > ttl || left < ttl/2 {
 			t.Errorf("%s lives for %v, want %v", key, left, ttl)
 		}
 	}
-	inOneTrip(t, rdb, acquiring(a, nil), acquiring(long, nil), acquiring(hold("a"), driver.ErrNotAcquired), func(t *testing.T, s *redisstore.Store) {
+	inOnePipeline(t, rdb, acquiring(a, nil), acquiring(long, nil), acquiring(hold("a"), driver.ErrNotAcquired), func(t *testing.T, s *redisstore.Store) {
 		_, err := s.Acquire(t.Context(), hold("taken"))
-		if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || busy.Fingerprint != rival.Fingerprint || busy.RetryAfter < time.Hour {
+		if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || busy.Fingerprint != competitor.Fingerprint || busy.RetryAfter < time.Hour {
 			t.Errorf("beside the rival: %#v", err)
 		}
 	}, acquiring(b, nil))
@@ -137,8 +138,8 @@ func TestCallersThatMeet(t *testing.T) {
 	lives("b", time.Minute)
 	lives("long", time.Hour)
 
-	for range 2 { // the first time the server does not know the script
-		inOneTrip(t, rdb, extending(hold("gone"), 10*time.Minute, driver.ErrGone), extending(a, 10*time.Minute, nil), extending(b, 5*time.Hour, nil),
+	for range 2 { // the first time, the server does not have the script
+		inOnePipeline(t, rdb, extending(hold("gone"), 10*time.Minute, driver.ErrGone), extending(a, 10*time.Minute, nil), extending(b, 5*time.Hour, nil),
 			extending(hold("taken"), 5*time.Hour, driver.ErrTaken), extending(long, 10*time.Minute, nil))
 	}
 	lives("a", 10*time.Minute)
@@ -150,69 +151,71 @@ func TestCallersThatMeet(t *testing.T) {
 	want(t, err, driver.ErrNotAcquired)
 	release(store, hold("warm"))
 	scripts := calls(rdb, "evalsha")
-	inOneTrip(t, rdb, acquiring(hold("c"), nil), releasing(hold("taken"), false, driver.ErrTaken), releasing(a, false, nil), releasing(b, true, nil),
+	inOnePipeline(t, rdb, acquiring(hold("c"), nil), releasing(hold("taken"), false, driver.ErrTaken), releasing(a, false, nil), releasing(b, true, nil),
 		releasing(long, false, nil), releasing(hold("gone"), false, driver.ErrGone), acquiring(hold("a"), nil))
 	if n := calls(rdb, "evalsha") - scripts; n != 4 || rdb.Exists(ctx, "b", "long").Val() != 0 {
 		t.Errorf("%d scripts, want one for all, and one more for each lock that is awaited or lost", n)
 	}
-	must(t, release(store, rival))
+	must(t, release(store, competitor))
 }
 
-// The greatest fence of releases that meet is remembered. While it is ahead of the clock a lock still takes one trip.
-func TestFencesOfReleasesThatMeet(t *testing.T) {
+// A batch of releases saves its highest token. While that is ahead of the clock, an acquisition
+// still takes one round trip.
+func TestBatch_SavesHighestFence(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).Client()
 	store := open(t, rdb)
 	must(t, release(store, acquire(t, store, hold("warm"))))
 	a, b, c := acquire(t, store, hold("a")), acquire(t, store, hold("b")), acquire(t, store, hold("c"))
 	b.Fence += time.Hour.Microseconds()
-	inOneTrip(t, rdb, releasing(a, false, nil), releasing(b, false, nil), releasing(c, false, nil))
+	inOnePipeline(t, rdb, releasing(a, false, nil), releasing(b, false, nil), releasing(c, false, nil))
 	if left := rdb.Keys(t.Context(), "*").Val(); len(left) != 1 {
 		t.Errorf("%q are left, want one counter", left)
 	}
 	if next := acquire(t, store, hold("b")); next.Fence <= b.Fence {
 		t.Errorf("fence %d after %d", next.Fence, b.Fence)
 	}
-	eventually(t, "a lock without a try in vain", func() bool {
+	eventually(t, "an acquisition that skips the plain commands", func() bool {
 		before := calls(rdb, "mget")
 		acquire(t, store, hold(driver.NewOwner()))
 		return calls(rdb, "mget") == before
 	})
 }
 
-// What is wrong with one key concerns nobody else of its trip.
-func TestABadKeyAmongOthers(t *testing.T) {
+// A problem with one key does not affect the others in its pipeline.
+func TestBatch_OneBadKey(t *testing.T) {
 	t.Parallel()
 	ctx, s := t.Context(), redistest.Start(t)
 	admin, rdb := s.Client(), as(t, s, "user", "+@all", "~ok*", "~latchkit~*", "&*")
 	store, good, denied := open(t, admin), hold("ok"), hold("denied")
-	inOneTrip(t, rdb, acquiring(denied, driver.ErrDenied), acquiring(good, nil))
-	inOneTrip(t, rdb, extending(denied, time.Hour, driver.ErrDenied), extending(good, time.Hour, nil))
-	inOneTrip(t, rdb, releasing(denied, false, driver.ErrDenied), releasing(good, false, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
+	inOnePipeline(t, rdb, acquiring(denied, driver.ErrDenied), acquiring(good, nil))
+	inOnePipeline(t, rdb, extending(denied, time.Hour, driver.ErrDenied), extending(good, time.Hour, nil))
+	inOnePipeline(t, rdb, releasing(denied, false, driver.ErrDenied), releasing(good, false, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
 
 	good, broken := acquire(t, store, hold("ok")), acquire(t, store, hold("ok, but its line"))
 	store.Acquire(ctx, waiting(hold(broken.Key.Name)))
 	must(t, admin.Set(ctx, admin.Keys(ctx, "latchkit~line*").Val()[0], "is none", 0).Err())
 	store.Acquire(ctx, waiting(hold(good.Key.Name)))
-	inOneTrip(t, rdb, releasing(broken, false, driver.ErrConflict), releasing(good, true, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
+	inOnePipeline(t, rdb, releasing(broken, false, driver.ErrConflict), releasing(good, true, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
 	if left := admin.Keys(ctx, "ok*").Val(); len(left) > 0 {
 		t.Errorf("%q are left", left)
 	}
 }
 
-// A user lacks a right that it takes to call who waits. That is told for the lock that is awaited, and no loss for any.
-func TestAMissingRightAmongOthers(t *testing.T) {
+// The user lacks a command that is needed to wake a waiter. Only the lock with a waiter reports
+// that, and no lock is reported as lost.
+func TestBatch_DeniedCommand(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	store := open(t, s.Client())
 	release(store, hold("warm"))
 	a, b := acquire(t, store, hold("a")), acquire(t, store, hold("b"))
 	store.Acquire(t.Context(), waiting(hold("a")))
-	inOneTrip(t, as(t, s, "user", "+@all", "-zscore", "~*", "&*"), releasing(a, false, driver.ErrDenied), releasing(b, false, nil))
+	inOnePipeline(t, as(t, s, "user", "+@all", "-zscore", "~*", "&*"), releasing(a, false, driver.ErrDenied), releasing(b, false, nil))
 }
 
-// Fair callers stand in line as they came, whoever travels with them.
-func TestFairCallersThatMeet(t *testing.T) {
+// Fair callers are queued in order of arrival, whatever else is in their pipeline.
+func TestBatch_KeepsFairOrder(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).Client()
 	store := open(t, rdb)
@@ -223,22 +226,22 @@ func TestFairCallersThatMeet(t *testing.T) {
 		h.Fair, h.Turn, h.TTL = true, fmt.Sprint(i), time.Hour/time.Duration(i+1)
 		all = append(all, acquiring(hold(fmt.Sprint("other", i)), nil), acquiring(h, driver.ErrNotAcquired))
 	}
-	inOneTrip(t, rdb, all...)
+	inOnePipeline(t, rdb, all...)
 	for i, place := range rdb.ZRange(t.Context(), rdb.Keys(t.Context(), "latchkit~line*").Val()[0], -20, -1).Val() {
 		if !strings.HasSuffix(place, fmt.Sprint(" ", i)) {
-			t.Errorf("%q stands at place %d", place, i)
+			t.Errorf("%q is at position %d", place, i)
 		}
 	}
 }
 
-// Clients that know of a Cluster and those that do not use the same fence counters, from their first trip on.
-func TestFencesOfAnUnknownCluster(t *testing.T) {
+// Cluster clients and plain clients use the same fence counters from their first call on.
+func TestFence_PlainClientOfCluster(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 1, 0)
 	plain := cluster.Nodes()[0].Client()
 	a, b := hold("a"), hold("b")
-	inOneTrip(t, plain, acquiring(a, nil), acquiring(b, nil))
-	inOneTrip(t, plain, releasing(a, false, nil), releasing(b, false, nil), releasing(hold("c"), false, driver.ErrGone))
+	inOnePipeline(t, plain, acquiring(a, nil), acquiring(b, nil))
+	inOnePipeline(t, plain, releasing(a, false, nil), releasing(b, false, nil), releasing(hold("c"), false, driver.ErrGone))
 
 	type wrapper struct{ redis.UniversalClient }
 	for _, prefix := range []string{"", "shop:", "{shop}"} {
@@ -256,12 +259,12 @@ func TestFencesOfAnUnknownCluster(t *testing.T) {
 	}
 }
 
-// A fence is remembered under its own prefix, whatever becomes of the others of its trip.
-func TestFencesBesideOthers(t *testing.T) {
+// A token is saved under its own prefix, whatever happens to the rest of its pipeline.
+func TestBatch_SavesFencePerPrefix(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).Client()
 	store := open(t, rdb)
-	for prefix, trip := range map[string]func(h, neighbour driver.Hold) []call{
+	for prefix, pipeline := range map[string]func(h, neighbour driver.Hold) []call{
 		"another prefix:": func(h, _ driver.Hold) []call {
 			return []call{releasing(acquire(t, store, hold("k")), false, nil), releasing(h, false, nil)}
 		},
@@ -277,11 +280,11 @@ func TestFencesBesideOthers(t *testing.T) {
 	} {
 		h, neighbour := hold("k"), hold("neighbour")
 		h.Key.Prefix, neighbour.Key.Prefix = prefix, prefix
-		store.Extend(t.Context(), h) // the server learns the scripts
+		store.Extend(t.Context(), h) // loads the scripts
 		release(store, h)
 		ahead := acquire(t, store, h)
 		ahead.Fence += time.Hour.Microseconds()
-		inOneTrip(t, rdb, trip(ahead, neighbour)...)
+		inOnePipeline(t, rdb, pipeline(ahead, neighbour)...)
 		must(t, store.ForceRelease(t.Context(), h.Key))
 		if next := acquire(t, store, h); next.Fence <= ahead.Fence {
 			t.Errorf("%s fence %d after %d", prefix, next.Fence, ahead.Fence)
@@ -289,8 +292,8 @@ func TestFencesBesideOthers(t *testing.T) {
 	}
 }
 
-// What a RedLock asks behind its grants is asked once, behind all of them.
-func TestChecksThatMeet(t *testing.T) {
+// The follow-up commands of a RedLock run once, after all acquisitions of the pipeline.
+func TestAcquireAnd_SharesFollowUp(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).Client()
 	checking := func(t *testing.T, s *redisstore.Store) {
@@ -301,18 +304,19 @@ func TestChecksThatMeet(t *testing.T) {
 			t.Errorf("%v, %v; want that it has seen both locks", checks, err)
 		}
 	}
-	inOneTrip(t, rdb, checking, extending(hold("k"), time.Hour, driver.ErrGone), checking)
+	inOnePipeline(t, rdb, checking, extending(hold("k"), time.Hour, driver.ErrGone), checking)
 	if n := calls(rdb, "dbsize"); n != 1 {
 		t.Errorf("it was asked %d times", n)
 	}
 }
 
-// Behind a proxy that lets an MGET cross slots, and no script, a new process goes on from the fences of others.
-func TestFencesBehindAProxy(t *testing.T) {
+// Behind a proxy that lets MGET cross slots but not scripts, a new process continues from the
+// tokens of others.
+func TestFence_BehindProxy(t *testing.T) {
 	t.Parallel()
 	server := redistest.StartCluster(t, 1, 0).Nodes()[0]
 	rdb := server.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
-	rdb.AddHook(&splitting{rdb: server.Client()})
+	rdb.AddHook(&splittingProxy{rdb: server.Client()})
 	h := acquire(t, open(t, rdb), hold("k"))
 	h.Fence += time.Hour.Microseconds()
 	must(t, release(open(t, rdb), h))
@@ -321,13 +325,13 @@ func TestFencesBehindAProxy(t *testing.T) {
 	}
 }
 
-// splitting is a hook that answers an MGET key by key.
-type splitting struct {
-	commands
+// splittingProxy is a hook that runs MGET one key at a time.
+type splittingProxy struct {
+	recordingHook
 	rdb *redis.Client
 }
 
-func (s *splitting) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (s *splittingProxy) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		err := next(ctx, cmds)
 		for _, cmd := range cmds {
@@ -343,12 +347,13 @@ func (s *splitting) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 	}
 }
 
-// Who has used up nearly all of his time does not cut short the trip of another: a release without its reply could not tell of a loss.
-func TestALateCallerAmongOthers(t *testing.T) {
+// A caller that is almost out of time does not cut short another's pipeline. A release without a
+// reply could not report a loss.
+func TestPipeline_LateCallerGoesAlone(t *testing.T) {
 	rdb := offlineClient(t, 4)
 	synctest.Test(t, func(t *testing.T) {
 		back := time.Now().Add(driver.TripLimit - 50*time.Millisecond)
-		rdb.AddHook(sluggish{back})
+		rdb.AddHook(slowServer{back})
 		store := redisstore.New(rdb)
 		var all sync.WaitGroup
 		all.Go(func() { within(t, driver.TripLimit, func() { store.Extend(t.Context(), hold("late")) }) })
@@ -360,19 +365,19 @@ func TestALateCallerAmongOthers(t *testing.T) {
 	})
 }
 
-// sluggish is a hook in place of a server. To what it has kept waiting until back it says NOSCRIPT; to the rest, after 100 ms, that the
-// lock is another's.
-type sluggish struct{ back time.Time }
+// slowServer is a hook that plays the server. It holds up commands until back, and then replies
+// NOSCRIPT. Later commands get "taken" after 100 ms.
+type slowServer struct{ back time.Time }
 
-func (s sluggish) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (s sluggish) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+func (s slowServer) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (s slowServer) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error { return s.process(ctx, []redis.Cmder{cmd}) }
 }
-func (s sluggish) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (s slowServer) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return s.process
 }
 
-func (s sluggish) process(ctx context.Context, cmds []redis.Cmder) (err error) {
+func (s slowServer) process(ctx context.Context, cmds []redis.Cmder) (err error) {
 	if isDryRun(cmds) {
 		return nil
 	}
@@ -411,7 +416,7 @@ func TestPipeline_SentAtOnceWhileThereIsRoom(t *testing.T) {
 	for pool, room := range map[int]int{1: 1, 4: 1, 20: 5, 100: 25} {
 		rdb := offlineClient(t, pool)
 		synctest.Test(t, func(t *testing.T) {
-			server := &countingServer{sluggish: sluggish{time.Now()}}
+			server := &countingServer{slowServer: slowServer{time.Now()}}
 			rdb.AddHook(server)
 			store := redisstore.New(rdb)
 
@@ -440,7 +445,7 @@ func TestPipeline_SentAtOnceWhileThereIsRoom(t *testing.T) {
 func TestPipeline_SilentOneGivesUpItsPlace(t *testing.T) {
 	rdb := offlineClient(t, 4)
 	synctest.Test(t, func(t *testing.T) {
-		rdb.AddHook(&stallingServer{sluggish: sluggish{time.Now()}})
+		rdb.AddHook(&stallingServer{slowServer: slowServer{time.Now()}})
 		store := redisstore.New(rdb)
 
 		store.Extend(t.Context(), hold("warm-up"))
@@ -455,7 +460,7 @@ func TestPipeline_SilentOneGivesUpItsPlace(t *testing.T) {
 
 // countingServer counts the pipelines of one command.
 type countingServer struct {
-	sluggish
+	slowServer
 	pipelines atomic.Int32
 }
 
@@ -464,12 +469,12 @@ func (c *countingServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 		if !isDryRun([]redis.Cmder{cmd}) {
 			c.pipelines.Add(1)
 		}
-		return c.sluggish.ProcessHook(next)(ctx, cmd)
+		return c.slowServer.ProcessHook(next)(ctx, cmd)
 	}
 }
 
 // stallingServer never replies to commands on blockerKey.
-type stallingServer struct{ sluggish }
+type stallingServer struct{ slowServer }
 
 func (s *stallingServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
@@ -477,6 +482,6 @@ func (s *stallingServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 			<-ctx.Done()
 			return ctx.Err()
 		}
-		return s.sluggish.ProcessHook(next)(ctx, cmd)
+		return s.slowServer.ProcessHook(next)(ctx, cmd)
 	}
 }

@@ -17,7 +17,8 @@ import (
 
 var compareAndDelete = redis.NewScript(`return redis.call('GET', KEYS[1]) == ARGV[1] and redis.call('DEL', KEYS[1])`)
 
-// BenchmarkPair takes a free lock and frees it, beside what anybody would write by hand: SET NX, and a compare-and-delete.
+// BenchmarkPair acquires and releases a free lock. The baseline is SET NX and a compare-and-delete
+// script.
 func BenchmarkPair(b *testing.B) {
 	rdb := redistest.Start(b).Client()
 	store := redisstore.New(rdb)
@@ -49,7 +50,7 @@ func BenchmarkPair(b *testing.B) {
 	}
 }
 
-// together shares b.N pairs among goroutines that have a key each.
+// together divides b.N pairs among goroutines, each with its own key.
 func together(b *testing.B, goroutines int, pair func(h driver.Hold) error) {
 	var wg sync.WaitGroup
 	var left atomic.Int64

@@ -101,7 +101,7 @@ func TestWriteCount_ReleaseReplyIsLost(t *testing.T) {
 			must(t, <-released)
 		},
 		"go-redis keeps waiting": func(t *testing.T) {
-			rdb, forget := forgetful(t, server)
+			rdb, forget := behindFirewall(t, server)
 			store := open(t, wrappedClient{rdb})
 			h := acquire(t, store, waiting(hold(t.Name())))
 			forget()

@@ -18,12 +18,12 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// A slot that moves takes its locks along. Who asks while it is on its way waits for a moment, and is served.
-func TestSlotMoves(t *testing.T) {
+// Locks move with their slot. A call during the migration waits briefly and then succeeds.
+func TestCluster_SlotMigration(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	cluster := redistest.StartCluster(t, 3, 0)
-	store := open(t, documented(t, cluster))
+	store := open(t, documentedClient(t, cluster))
 	for _, node := range cluster.Nodes() {
 		node.SetUser("locks", "resetkeys", "~*", "&*") // these locks have no prefix
 	}
@@ -58,15 +58,15 @@ func TestSlotMoves(t *testing.T) {
 	eventually(t, "the client knows the new master", func() bool { return store.Node(held.Key) == moved })
 	for _, node := range cluster.Nodes() {
 		for _, denied := range node.Client().ACLLog(ctx, 10).Val() {
-			if !strings.HasPrefix(denied.Object, "client") { // go-redis introduces itself, and does without
-				t.Errorf("the documented rights lack %s", denied.Object)
+			if !strings.HasPrefix(denied.Object, "client") { // go-redis sends CLIENT SETINFO and ignores the error
+				t.Errorf("the documented ACL lacks %s", denied.Object)
 			}
 		}
 	}
 }
 
-// A master that hangs holds up its own keys only, until its replica takes over.
-func TestMasterHangs(t *testing.T) {
+// A hung master affects only its own keys, until its replica takes over.
+func TestCluster_MasterHangs(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	cluster := redistest.StartCluster(t, 3, 1)
@@ -96,11 +96,11 @@ func TestMasterHangs(t *testing.T) {
 		})
 	}
 	for range 50 {
-		within(t, notHeldUp, func() { must(t, release(store, acquire(t, store, hold(elsewhere)))) })
+		within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold(elsewhere)))) })
 		time.Sleep(10 * time.Millisecond)
 	}
 	cluster.WaitFailover("{a}", old)
-	within(t, 10*time.Second, func() { // go-redis may be asking the very one that hangs for the slots
+	within(t, 10*time.Second, func() { // go-redis may ask the hung node for the slots
 		eventually(t, "a lock from the new master", func() bool {
 			h := hold("{a}")
 			grant, err := store.Acquire(ctx, h)
@@ -114,31 +114,32 @@ func TestMasterHangs(t *testing.T) {
 	stuck.Wait()
 }
 
-// A lock that too few replicas have in time is none, and those who ask for no replicas do not wait.
-func TestReplicasThatDoNotCome(t *testing.T) {
+// An acquisition fails if too few replicas acknowledge it in time. Callers that need no replicas
+// are not delayed.
+func TestAcquire_TooFewReplicas(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	store := open(t, s.Client())
 	var waiting sync.WaitGroup
 	for i := range 5 {
 		h := hold(fmt.Sprint("k", i))
-		h.Replicas, h.ReplicaTimeout = 2, 900*time.Millisecond // longer than the client waits for other replies
+		h.Replicas, h.ReplicaTimeout = 2, 900*time.Millisecond // longer than the reply timeout
 		waiting.Go(func() {
 			within(t, 1500*time.Millisecond, func() {
-				if _, err := store.Acquire(t.Context(), h); !errors.Is(err, driver.ErrUnavailable) || !strings.Contains(err.Error(), "0 of 2 replicas") {
+				if _, err := store.Acquire(t.Context(), h); !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "0 of 2 replicas") {
 					t.Errorf("%v, want that 0 of 2 replicas have it", err)
 				}
 			})
 		})
 	}
 	for range 20 {
-		within(t, notHeldUp, func() { must(t, release(store, acquire(t, store, hold("other")))) })
+		within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("other")))) })
 	}
 	waiting.Wait()
 }
 
-// A client of one server that is given a Cluster's address is told so, once a key is elsewhere.
-func TestPlainClientOfACluster(t *testing.T) {
+// A plain client with the address of a Cluster node is refused as soon as a key is on another node.
+func TestCluster_PlainClientIsRefused(t *testing.T) {
 	store := open(t, redistest.StartCluster(t, 3, 0).Nodes()[0].Client())
 	elsewhere := 0
 	for i := range 10 {
@@ -152,8 +153,7 @@ func TestPlainClientOfACluster(t *testing.T) {
 	}
 }
 
-// The client stays as it is, and open.
-func TestClientStaysTheUsers(t *testing.T) {
+func TestClient_NotChangedOrClosed(t *testing.T) {
 	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = 7*time.Second, 5 })
 	store := redisstore.New(rdb)
 	must(t, release(store, acquire(t, store, hold("k"))))
@@ -166,11 +166,11 @@ func TestClientStaysTheUsers(t *testing.T) {
 	must(t, rdb.Ping(t.Context()).Err())
 }
 
-// Hooks, such as those of redisotel, see the commands for locks where the client obeys contexts and repeats nothing.
-func TestHooks(t *testing.T) {
+// Hooks such as redisotel's see the commands if the client obeys contexts and does not retry.
+func TestHooks_SeeCommands(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
-	seen := &commands{}
+	seen := &recordingHook{}
 	rdb.AddHook(seen)
 	store := open(t, rdb)
 	must(t, release(store, acquire(t, store, hold("k"))))
@@ -179,11 +179,11 @@ func TestHooks(t *testing.T) {
 	}
 }
 
-// A hook may write the commands down later: they stay as they were.
-func TestHooksMayKeepTheCommands(t *testing.T) {
+// A hook may keep commands and read them later, so they must not be reused.
+func TestHooks_MayKeepCommands(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
-	seen := &commands{}
+	seen := &recordingHook{}
 	rdb.AddHook(seen)
 	store := open(t, rdb)
 	for i := range 20 {
@@ -200,19 +200,19 @@ func TestHooksMayKeepTheCommands(t *testing.T) {
 	}
 }
 
-type commands struct {
+type recordingHook struct {
 	names []string
 	kept  []redis.Cmder
 }
 
-func (c *commands) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (c *commands) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (c *recordingHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (c *recordingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		c.names = append(c.names, cmd.Name())
 		return next(ctx, cmd)
 	}
 }
-func (c *commands) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (c *recordingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		c.kept = append(c.kept, cmds...)
 		for _, cmd := range cmds {
@@ -222,8 +222,9 @@ func (c *commands) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pro
 	}
 }
 
-// A script that a slot on its way lets begin, for all its keys are still there, does not break off in its midst.
-func TestScriptsWhereASlotLeaves(t *testing.T) {
+// A script that starts during a migration, because all its keys are still there, does not fail
+// halfway.
+func TestCluster_ScriptsDuringMigration(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	cluster := redistest.StartCluster(t, 2, 0)
@@ -231,7 +232,7 @@ func TestScriptsWhereASlotLeaves(t *testing.T) {
 	freed, reader, joined := acquire(t, store, hold("{slot}a")), hold("{slot}b"), acquire(t, store, hold("{slot}c"))
 	reader.Kind = driver.Shared
 	reader = acquire(t, store, reader)
-	for _, name := range []string{"{slot}a", "{slot}b", "{slot}c"} { // somebody waits, so that there is a line
+	for _, name := range []string{"{slot}a", "{slot}b", "{slot}c"} { // creates the wait queues
 		_, err := store.Acquire(ctx, waiting(hold(name)))
 		want(t, err, driver.ErrNotAcquired)
 	}
@@ -244,11 +245,11 @@ func TestScriptsWhereASlotLeaves(t *testing.T) {
 		part := hold("{slot}c")
 		part.Join = joined.Owner
 		if _, err := store.Acquire(ctx, part); err != nil {
-			t.Errorf("to take part in a hold: %v", err)
+			t.Errorf("join: %v", err)
 		}
 	})
 	eventually(t, "a script has met the move", func() bool {
-		if moving.From.Before(6, 2) { // it counts no errors
+		if moving.From.Before(6, 2) { // it has no error statistics
 			return strings.Contains(moving.From.Client().Info(ctx, "commandstats").Val(), "cmdstat_eval")
 		}
 		return strings.Contains(moving.From.Client().Info(ctx, "errorstats").Val(), "errorstat_")
@@ -260,8 +261,9 @@ func TestScriptsWhereASlotLeaves(t *testing.T) {
 	must(t, err)
 }
 
-// The same for Timestamp, which keeps two keys for each lock: both are still there, so nobody waits for the move.
-func TestTimestampWhereASlotLeaves(t *testing.T) {
+// Timestamp has two keys for each lock. While both are still there, no call waits for the
+// migration.
+func TestTimestamp_DuringMigration(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 2, 0)
 	store := redisstore.NewTimestamp(cluster.Client())
@@ -279,26 +281,26 @@ func TestTimestampWhereASlotLeaves(t *testing.T) {
 	_, err = store.Acquire(t.Context(), hold("{slot}b"))
 	var busy *driver.NotAcquiredError
 	if !errors.As(err, &busy) || !busy.Completed {
-		t.Errorf("the work is done, and who asks is told %v", err)
+		t.Errorf("got %v, want completed", err)
 	}
 }
 
-// A slot that stays between two servers serves no new lock, and is told as what it is: no server is away.
-func TestASlotThatStaysOnItsWay(t *testing.T) {
+// A slot that is stuck in migration grants no new lock, and that is not an outage.
+func TestCluster_StuckMigration(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 2, 0)
 	store := open(t, cluster.Client())
 	must(t, release(store, acquire(t, store, hold("{slot}a"))))
 	cluster.StartMigration("{slot}a")
 	_, err := store.Acquire(t.Context(), hold("{slot}a"))
-	if !errors.Is(err, driver.ErrUnavailable) || !strings.Contains(err.Error(), "TRYAGAIN") {
+	if !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "TRYAGAIN") {
 		t.Error(err)
 	}
 }
 
-// A process that was idle during a failover goes to the new master once the old one has refused it. By default each refusal takes
-// go-redis 400 ms, and five are more than a call has.
-func TestDeadMasterIsDialedOnce(t *testing.T) {
+// A process that was idle during a failover switches to the new master after one refused dial. By
+// default each takes go-redis 400 ms, so five would exceed the time of a call.
+func TestCluster_DeadMasterIsDialedOnce(t *testing.T) {
 	t.Parallel()
 	const dead = ":1"
 	promoted := redistest.Start(t)

@@ -16,15 +16,16 @@ func run(t *testing.T, rdb redis.UniversalClient) {
 	drivertest.Run(t, func(*testing.T) driver.Backend { return redisstore.New(rdb) })
 }
 
-func TestTimestamp(t *testing.T) {
+func TestConformance_Timestamp(t *testing.T) {
 	rdb := redistest.Start(t).Client()
 	drivertest.Run(t, func(*testing.T) driver.Backend { return redisstore.NewTimestamp(rdb) })
 }
 
-// A server that is one of a Cluster, though its client does not know.
-func TestClusterOfOne(t *testing.T) { run(t, redistest.StartCluster(t, 1, 0).Nodes()[0].Client()) }
+func TestConformance_ClusterNodeWithPlainClient(t *testing.T) {
+	run(t, redistest.StartCluster(t, 1, 0).Nodes()[0].Client())
+}
 
-func TestDistantServer(t *testing.T) {
+func TestConformance_DistantServer(t *testing.T) {
 	proxy := redistest.Start(t).Proxy(t)
 	rdb := proxy.NewClient(nil)
 	proxy.Latency(2 * time.Millisecond)

@@ -20,7 +20,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// hold returns an exclusive hold by a new owner.
+// hold returns an exclusive hold with a new owner.
 func hold(name string) driver.Hold {
 	owner := make([]byte, 16)
 	rand.Read(owner)
@@ -53,7 +53,7 @@ func want(t testing.TB, err, target error) {
 	}
 }
 
-// acquire returns h as granted.
+// acquire returns h with its fencing token.
 func acquire(t testing.TB, s driver.Backend, h driver.Hold) driver.Hold {
 	t.Helper()
 	grant, err := s.Acquire(context.Background(), h)
@@ -72,13 +72,13 @@ func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
+			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
 }
 
-// notHeldUp is less than the 500 ms for which a reply is waited for, and as much of them as a busy machine can be given.
-const notHeldUp = 450 * time.Millisecond
+// noTimeout bounds a call that must not run into the reply timeout of 500 ms.
+const noTimeout = 450 * time.Millisecond
 
 // within fails the test when f takes longer than limit.
 func within(t testing.TB, limit time.Duration, f func()) {
@@ -90,7 +90,7 @@ func within(t testing.TB, limit time.Duration, f func()) {
 	}
 }
 
-// as returns a client for a user with these rights only.
+// as returns a client for a user with only these ACL rules.
 func as(t *testing.T, s *redistest.Server, name string, rules ...string) *redis.Client {
 	t.Helper()
 	s.SetUser(name, append([]string{"reset", "resetchannels", "on", ">pass"}, rules...)...)

@@ -7,7 +7,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Slots as redis-cli's CLUSTER KEYSLOT gives them.
+// The expected slots are those of CLUSTER KEYSLOT.
 func TestSlots(t *testing.T) {
 	for name, want := range map[string]int{"": 0, "123456789": 12739, "foo": 12182, "{foo}bar": 12182, "{}foo": 9500,
 		"foo{}{bar}": 8363, "foo{{bar}}zap": 4015, "foo{bar}{zap}": 5061} {
@@ -22,7 +22,7 @@ func TestSlots(t *testing.T) {
 	}
 }
 
-func FuzzNames(f *testing.F) {
+func FuzzKeys(f *testing.F) {
 	for _, key := range []string{"k", "}x", "{}", "{a}", "{}x}", "latchkit~line:{06ab}k", "\x00\r\n\xff", "a}{b}", "{{a}}", "~line:{k}"} {
 		f.Add("", key, "other")
 		f.Add("shop:", key, "shop:k")
@@ -30,18 +30,18 @@ func FuzzNames(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, prefix, a, b string) {
 		if a == "" || b == "" || strings.Contains(prefix, "{") && hashTag(prefix) == prefix {
-			return // refused before it gets here
+			return // the engine rejects these
 		}
 		names := keysOf(driver.Key{Prefix: prefix, Name: a})
 		other := keysOf(driver.Key{Prefix: prefix, Name: b})
-		anybodys := keysOf(driver.Key{Name: b})
+		unprefixed := keysOf(driver.Key{Name: b})
 		for _, companion := range []string{names.companion(waitQueue), names.counter(true)} {
 			switch {
 			case !strings.HasPrefix(companion, prefix) || !strings.HasPrefix(names.lock, prefix):
 				t.Errorf("%q, %q: %q does not begin with the prefix", prefix, a, companion)
 			case slotOf(companion) != slotOf(names.lock):
 				t.Errorf("%q, %q: %q lies in another slot than the lock", prefix, a, companion)
-			case companion == other.lock || companion == anybodys.lock:
+			case companion == other.lock || companion == unprefixed.lock:
 				t.Errorf("%q, %q: the key %q names its companion %q", prefix, a, b, companion)
 			}
 		}
@@ -49,7 +49,7 @@ func FuzzNames(f *testing.F) {
 			t.Errorf("%q: %q and %q are one lock", prefix, a, b)
 		}
 		if full := prefix + a; len(full) <= maxKeyLength && !strings.Contains(full, reservedMarker) && names.lock != full {
-			t.Errorf("%q is stored as %q, not as a person types it", full, names.lock)
+			t.Errorf("%q is stored as %q, want it unchanged", full, names.lock)
 		}
 	})
 }

@@ -21,7 +21,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// calls returns how often a server was given a command.
+// calls returns how often the server has executed a command.
 func calls(rdb *redis.Client, command string) int {
 	stats := rdb.Info(context.Background(), "commandstats").Val()
 	found := regexp.MustCompile(`cmdstat_` + command + `:calls=(\d+)`).FindStringSubmatch(stats)
@@ -32,15 +32,15 @@ func calls(rdb *redis.Client, command string) int {
 	return n
 }
 
-// A reply that is lost is asked for again, and each command has been carried out once in the end.
-func TestLostReplies(t *testing.T) {
+// A command whose reply is lost is sent again, and takes effect once.
+func TestNetwork_LostReplies(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	s := redistest.Start(t)
 	admin, proxy := s.Client(), s.Proxy(t)
 	store := open(t, proxy.NewClient(nil))
 	must(t, release(store, acquire(t, store, hold("warm"))))
-	losing := func(f func() error) {
+	withLostReply := func(f func() error) {
 		t.Helper()
 		proxy.CutReplies()
 		healed := time.AfterFunc(700*time.Millisecond, proxy.Restore)
@@ -52,15 +52,15 @@ func TestLostReplies(t *testing.T) {
 		for _, kind := range []driver.Kind{driver.Exclusive, driver.Shared} {
 			h := hold(fmt.Sprint(kind, after.Keep))
 			h.Kind = kind
-			losing(func() error {
+			withLostReply(func() error {
 				grant, err := store.Acquire(ctx, h)
 				if !grant.Repeated {
-					t.Error("the grant does not say that it was asked for twice")
+					t.Error("the grant is not marked as Repeated")
 				}
 				return err
 			})
-			losing(func() error { _, err := store.Extend(ctx, h); return err })
-			losing(func() error { _, err := store.Release(ctx, h, after); return err })
+			withLostReply(func() error { _, err := store.Extend(ctx, h); return err })
+			withLostReply(func() error { _, err := store.Release(ctx, h, after); return err })
 			if kept := admin.Exists(ctx, h.Key.Name).Val() == 1; kept != (after.Keep > 0) {
 				t.Errorf("released with %+v, kept: %v", after, kept)
 			}
@@ -68,8 +68,9 @@ func TestLostReplies(t *testing.T) {
 	}
 }
 
-// The first try is lost, and the key before the second: the engine has to learn that nothing was kept.
-func TestCompletionMeetsAnEmptyServer(t *testing.T) {
+// The first attempt is lost, and the key is gone before the second. The engine must learn that the
+// completion was not stored.
+func TestRelease_CompletionAfterDataLoss(t *testing.T) {
 	server := redistest.Start(t)
 	proxy := server.Proxy(t)
 	s := open(t, proxy.NewClient(nil))
@@ -85,8 +86,8 @@ func TestCompletionMeetsAnEmptyServer(t *testing.T) {
 	want(t, <-answer, driver.ErrGone)
 }
 
-// No call lasts longer than a trip may, whatever the client's own settings say.
-func TestServerHangs(t *testing.T) {
+// No call takes longer than TripLimit, whatever the client's settings are.
+func TestNetwork_ServerHangs(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	s := redistest.Start(t)
@@ -105,7 +106,7 @@ func TestServerHangs(t *testing.T) {
 			func() error { return release(store, h) },
 		} {
 			wg.Go(func() {
-				within(t, driver.TripLimit+notHeldUp, func() { want(t, f(), driver.ErrUnavailable) })
+				within(t, driver.TripLimit+noTimeout, func() { want(t, f(), driver.ErrUnavailable) })
 			})
 		}
 		wg.Wait()
@@ -116,9 +117,9 @@ func TestServerHangs(t *testing.T) {
 	}
 }
 
-// forgetful returns a client, and what has a firewall forget all connections that it has by then: nothing comes through any more,
-// and nobody is told. Connections that are made later are well.
-func forgetful(t *testing.T, s *redistest.Server) (rdb *redis.Client, forget func()) {
+// behindFirewall returns a client, and a function that silently drops all data on its existing
+// connections. Later connections work.
+func behindFirewall(t *testing.T, s *redistest.Server) (rdb *redis.Client, forget func()) {
 	proxy := s.Proxy(t)
 	var addr atomic.Value
 	addr.Store(proxy.Addr())
@@ -134,10 +135,10 @@ func forgetful(t *testing.T, s *redistest.Server) (rdb *redis.Client, forget fun
 	}
 }
 
-// Connections that a firewall has forgotten hold up those who are given them, and nobody else.
-func TestForgottenConnections(t *testing.T) {
+// Dropped connections delay only the callers that get them.
+func TestNetwork_DroppedConnections(t *testing.T) {
 	t.Parallel()
-	rdb, forget := forgetful(t, redistest.Start(t))
+	rdb, forget := behindFirewall(t, redistest.Start(t))
 	store := open(t, rdb)
 	var wg sync.WaitGroup
 	for range 20 {
@@ -149,19 +150,19 @@ func TestForgottenConnections(t *testing.T) {
 	}
 	forget()
 	within(t, 3*time.Second, func() {
-		for i := range 200 { // as from a service with some traffic
+		for i := range 200 { // steady traffic
 			wg.Go(func() { store.Acquire(t.Context(), hold(fmt.Sprint("k", i))) })
 			time.Sleep(2 * time.Millisecond)
 		}
-		within(t, notHeldUp, func() { must(t, release(store, acquire(t, store, hold("next")))) })
+		within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("next")))) })
 		wg.Wait()
 	})
 }
 
-// So does a subscription that was forgotten: who watches is woken again within seconds.
-func TestForgottenSubscription(t *testing.T) {
+// A dropped pub/sub connection is replaced within seconds.
+func TestWatch_DroppedConnection(t *testing.T) {
 	t.Parallel()
-	rdb, forget := forgetful(t, redistest.Start(t))
+	rdb, forget := behindFirewall(t, redistest.Start(t))
 	woken := make(chan string, 100)
 	defer open(t, rdb).Watch(driver.Key{Name: "k"}, func(turn string) { woken <- turn })()
 	<-woken
@@ -169,12 +170,12 @@ func TestForgottenSubscription(t *testing.T) {
 	select {
 	case <-woken:
 	case <-time.After(15 * time.Second):
-		t.Error("nobody noticed")
+		t.Error("the connection was not replaced")
 	}
 }
 
-// A crowd of readers, or of permits, gets in at once, also when the server is not next door.
-func TestCrowdAtADistance(t *testing.T) {
+// Many readers or semaphore holders all acquire at once, even from a distant server.
+func TestAcquire_ManyDistantHolders(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	proxy := s.Proxy(t)
@@ -199,31 +200,31 @@ func TestCrowdAtADistance(t *testing.T) {
 	}
 }
 
-// Nothing listens: that is told at once, and nothing has to be taken back.
-func TestNothingListens(t *testing.T) {
+// A refused connection is reported at once, and leaves nothing to roll back.
+func TestNetwork_ConnectionRefused(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	rdb := s.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
 	s.Kill()
-	within(t, notHeldUp, func() {
+	within(t, noTimeout, func() {
 		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
 		want(t, err, driver.ErrUnsent)
 	})
 }
 
-// A port that takes connections and never says a word, as one without TLS does to rediss://.
-func TestNobodyAnswers(t *testing.T) {
+// A port without TLS accepts the connection of a TLS client and never replies.
+func TestNetwork_SilentPort(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	rdb := s.NewClient(func(o *redis.Options) { o.TLSConfig = &tls.Config{InsecureSkipVerify: true} })
-	within(t, driver.TripLimit+notHeldUp, func() {
+	within(t, driver.TripLimit+noTimeout, func() {
 		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
 		want(t, err, driver.ErrUnavailable)
 	})
 }
 
-// A server that has lost its scripts, as after a failover, is sent them again; one that knows them is not.
-func TestScriptsAreForgotten(t *testing.T) {
+// A script's source is sent only if the server lacks it, as after a failover.
+func TestScripts_ReloadedAfterFlush(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).Client()
 	store := open(t, rdb)
@@ -237,22 +238,22 @@ func TestScriptsAreForgotten(t *testing.T) {
 	round()
 	must(t, rdb.ScriptFlush(t.Context()).Err())
 	round()
-	taught := calls(rdb, "eval")
+	loaded := calls(rdb, "eval")
 	for range 50 {
 		round()
 	}
-	if n := calls(rdb, "eval") - taught; n != 0 {
+	if n := calls(rdb, "eval") - loaded; n != 0 {
 		t.Errorf("%d scripts were sent as a whole to a server that knows them", n)
 	}
 }
 
-// A connection turns out to be dead just when a second key is to be heard of.
-func TestSubscribeOnADeadConnection(t *testing.T) {
+// The connection breaks just as a second channel is subscribed.
+func TestWatch_SubscribeOnDeadConnection(t *testing.T) {
 	var dead atomic.Bool
 	s := open(t, redistest.Start(t).NewClient(func(o *redis.Options) {
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
 			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-			return deadFor{conn, "second", &dead}, err
+			return breakingConn{conn, "second", &dead}, err
 		}
 	}))
 	for _, key := range []string{"first", "second"} {
@@ -262,22 +263,22 @@ func TestSubscribeOnADeadConnection(t *testing.T) {
 	}
 }
 
-// deadFor is a connection that breaks at the first command about key.
-type deadFor struct {
+// breakingConn closes itself at the first command that contains key.
+type breakingConn struct {
 	net.Conn
 	key  string
 	dead *atomic.Bool
 }
 
-func (c deadFor) Write(b []byte) (int, error) {
+func (c breakingConn) Write(b []byte) (int, error) {
 	if strings.Contains(string(b), c.key) && c.dead.CompareAndSwap(false, true) {
 		_ = c.Close()
 	}
 	return c.Conn.Write(b)
 }
 
-// Whoever watches is woken though the subscription's connection was killed, or has gone silent.
-func TestSubscriptionIsKilled(t *testing.T) {
+// Watchers are still woken after the pub/sub connection was killed or cut.
+func TestWatch_ConnectionKilled(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	s := redistest.Start(t)
@@ -285,7 +286,7 @@ func TestSubscriptionIsKilled(t *testing.T) {
 	store := open(t, proxy.NewClient(nil))
 	woken := make(chan string, 100)
 	defer store.Watch(driver.Key{Name: "k"}, func(turn string) { woken <- turn })()
-	hears := func() {
+	expectWakeUp := func() {
 		t.Helper()
 		select {
 		case <-woken:
@@ -293,14 +294,14 @@ func TestSubscriptionIsKilled(t *testing.T) {
 			t.Fatal("nobody was woken")
 		}
 	}
-	hears()
+	expectWakeUp()
 	for range 3 {
 		must(t, admin.ClientKillByFilter(ctx, "TYPE", "pubsub").Err())
-		hears()
+		expectWakeUp()
 	}
 	proxy.Cut()
 	time.AfterFunc(time.Second, proxy.Restore)
-	hears()
+	expectWakeUp()
 	h, next := acquire(t, store, hold("k")), waiting(hold("k"))
 	_, err := store.Acquire(ctx, next)
 	want(t, err, driver.ErrNotAcquired)
@@ -309,13 +310,13 @@ func TestSubscriptionIsKilled(t *testing.T) {
 		select {
 		case turn = <-woken:
 		case <-time.After(5 * time.Second):
-			t.Fatal("the first in line was not named")
+			t.Fatal("the first waiter was not woken")
 		}
 	}
 }
 
-// The subscription is being dialled anew, and the server does not answer. Whoever closes the store does not wait for that.
-func TestCloseWhileTheSubscriptionIsDialled(t *testing.T) {
+// Close does not wait for a pub/sub connection that is dialing a hung server.
+func TestClose_WhileDialing(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	dials := make(chan bool, 9)
@@ -338,7 +339,7 @@ func TestCloseWhileTheSubscriptionIsDialled(t *testing.T) {
 	within(t, time.Second, func() { must(t, store.Close()) })
 }
 
-func TestClientIsClosed(t *testing.T) {
+func TestClient_Closed(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	rdb := s.Client()
@@ -350,14 +351,14 @@ func TestClientIsClosed(t *testing.T) {
 	want(t, release(store, h), driver.ErrClosed)
 }
 
-// Servers that are out of their minds give no lock, and end no program.
-func TestHostileReplies(t *testing.T) {
+// Invalid replies neither grant a lock nor crash the process.
+func TestNetwork_GarbageReplies(t *testing.T) {
 	for _, reply := range []string{"", "\r\n", "+OK\r\n", "+QUEUED\r\n", ":1\r\n", "$-1\r\n", "*0\r\n", "*-1\r\n", "$4\r\nheld\r\n", "$-9\r\n",
 		"$9223372036854775807\r\n", "*3\r\n*3\r\n*3\r\n", "%1\r\n+a\r\n+b\r\n", ">2\r\n+message\r\n+x\r\n", ">0\r\n", "_\r\n",
 		"#t\r\n", ",1e400\r\n", "-\r\n", "-ERR\r\n", "HTTP/1.1 400 Bad Request\r\n\r\n", "\x00\x01", "-NOSCRIPT no\r\n", "-MOVED 1 127.0.0.1:1\r\n", "-ASK\r\n"} {
 		t.Run(strconv.Quote(reply), func(t *testing.T) {
 			t.Parallel()
-			store := open(t, hostile(t, reply))
+			store := open(t, garbageClient(t, reply))
 			_, err := store.Acquire(t.Context(), hold("k"))
 			if err == nil || strings.Contains(err.Error(), "panic") {
 				t.Errorf("acquire: %v", err)
@@ -366,8 +367,8 @@ func TestHostileReplies(t *testing.T) {
 	}
 }
 
-// hostile returns a client of a server that answers every command in the same words.
-func hostile(t *testing.T, reply string) *redis.Client {
+// garbageClient returns a client whose server sends the same reply to every command.
+func garbageClient(t *testing.T, reply string) *redis.Client {
 	rdb := redis.NewClient(&redis.Options{DialerRetries: 1, Dialer: func(context.Context, string, string) (net.Conn, error) {
 		ours, theirs := net.Pipe()
 		go func() {
@@ -377,7 +378,7 @@ func hostile(t *testing.T, reply string) *redis.Client {
 				for range strings.Count(string(buffer[:n]), "*") {
 					answer := reply
 					if text := strings.ToLower(string(buffer[:n])); strings.Contains(text, "hello") || strings.Contains(text, "setinfo") {
-						answer = "-ERR unknown command\r\n" // else no connection stands
+						answer = "-ERR unknown command\r\n" // lets the handshake succeed
 					}
 					if _, err := io.WriteString(theirs, answer); err != nil {
 						return
@@ -391,8 +392,9 @@ func hostile(t *testing.T, reply string) *redis.Client {
 	return rdb
 }
 
-// A server breaks off a connection on which an answer comes that is too large for it. That is between the two of them.
-func TestATooLargeAnswerHarmsNobodyElse(t *testing.T) {
+// The server closes the connection on a result that is too large. The work is marked as completed
+// without it, and other callers are not affected.
+func TestRelease_ResultTooLarge(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t, redistest.WithArgs("--proto-max-bulk-len", "1mb"))
 	store := open(t, s.Client())
@@ -404,7 +406,7 @@ func TestATooLargeAnswerHarmsNobodyElse(t *testing.T) {
 				h := hold(fmt.Sprint("other", i))
 				grant, err := store.Acquire(t.Context(), h)
 				if err = errors.Join(err, release(store, h)); err != nil || grant.Repeated {
-					t.Errorf("another's commands are lost: %v", err)
+					t.Errorf("another caller's command was lost: %v", err)
 					return
 				}
 			}
@@ -424,8 +426,8 @@ func TestATooLargeAnswerHarmsNobodyElse(t *testing.T) {
 	others.Wait()
 }
 
-// The service itself has all connections in use. It is not told that a caller has gone, who waits for the answer.
-func TestNoConnectionIsNoCancellation(t *testing.T) {
+// The service uses all connections itself. The error must not claim that the caller has cancelled.
+func TestPool_ExhaustedIsNotCanceled(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	var stores sync.WaitGroup
@@ -438,22 +440,9 @@ func TestNoConnectionIsNoCancellation(t *testing.T) {
 			_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
 			want(t, err, driver.ErrUnavailable)
 			if errors.Is(err, context.Canceled) {
-				t.Errorf("nobody has cancelled anything: %v", err)
+				t.Errorf("got %v, want no context.Canceled", err)
 			}
 		})
 	}
 	stores.Wait()
-}
-
-// To set up a connection takes some round trips. Where those are slow it takes longer than a reply is waited for, and works all the same.
-func TestFarServer(t *testing.T) {
-	t.Parallel()
-	s := redistest.Start(t)
-	proxy := s.Proxy(t)
-	proxy.Latency(200 * time.Millisecond)
-	store := open(t, proxy.NewClient(nil))
-	eventually(t, "a lock", func() bool {
-		_, err := store.Acquire(t.Context(), hold(fmt.Sprint(time.Now())))
-		return err == nil
-	})
 }

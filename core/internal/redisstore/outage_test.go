@@ -19,7 +19,7 @@ import (
 
 func wantOutage(t *testing.T, store driver.Backend, key string) {
 	t.Helper()
-	within(t, driver.TripLimit+notHeldUp, func() {
+	within(t, driver.TripLimit+noTimeout, func() {
 		if _, err := store.Acquire(t.Context(), hold(key)); !driver.IsOutage(err) {
 			t.Errorf("got %v, want an outage", err)
 		}
@@ -29,7 +29,7 @@ func wantOutage(t *testing.T, store driver.Backend, key string) {
 // wantNoOutage expects an acquisition to fail in time, without evidence of an outage.
 func wantNoOutage(t *testing.T, store driver.Backend, h driver.Hold) (err error) {
 	t.Helper()
-	within(t, driver.TripLimit+notHeldUp, func() { _, err = store.Acquire(t.Context(), h) })
+	within(t, driver.TripLimit+noTimeout, func() { _, err = store.Acquire(t.Context(), h) })
 	want(t, err, driver.ErrInconclusive)
 	return err
 }
@@ -142,10 +142,10 @@ func TestNoOutage_ClientIsInTheWay(t *testing.T) {
 					return "", ""
 				}
 			}))
-			within(t, driver.TripLimit+notHeldUp, func() { want(t, release(store, hold("k")), driver.ErrInconclusive) })
+			within(t, driver.TripLimit+noTimeout, func() { want(t, release(store, hold("k")), driver.ErrInconclusive) })
 		},
 		"all idle connections are dead": func(t *testing.T) {
-			rdb, forget := forgetful(t, server)
+			rdb, forget := behindFirewall(t, server)
 			fillPool(t, rdb, 20)
 			forget()
 			wantNoOutage(t, open(t, rdb), waiting(hold("k")))
@@ -232,7 +232,7 @@ func TestSlowSetup(t *testing.T) {
 		proxy.Latency(distance)
 		store := open(t, proxy.NewClient(configure))
 		acquire(t, store, hold(t.Name()))
-		within(t, distance+notHeldUp, func() { acquire(t, store, hold(t.Name()+"/second")) })
+		within(t, distance+noTimeout, func() { acquire(t, store, hold(t.Name()+"/second")) })
 	}
 
 	runConcurrently(t, map[string]func(*testing.T){

@@ -16,9 +16,10 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// ills are ways in which a server cannot serve. Each is made with args and make, which may return the client that is to see it.
-var ills = []struct {
-	name string // what the server says
+// failingServers are the ways in which a server refuses to work. Each is set up by args and make,
+// which may return the client to use.
+var failingServers = []struct {
+	name string // the prefix of the error reply
 	args []string
 	make func(t *testing.T, s *redistest.Server) *redis.Client
 	want error
@@ -62,19 +63,20 @@ var notOnRedis6 = map[string]string{
 	"LOADING":    "it does not have these settings",
 }
 
-// Each is what it is, quickly, with the server's own words to be had; and nothing is left to take back.
-func TestIllServers(t *testing.T) {
+// Each refusal is classified correctly and quickly, keeps the server's reply, and leaves nothing to
+// roll back.
+func TestRefusals_AreClassified(t *testing.T) {
 	old := redistest.Start(t).Before(7, 0)
-	for _, ill := range ills {
-		t.Run(ill.name, func(t *testing.T) {
-			if why := notOnRedis6[ill.name]; old && why != "" {
+	for _, failure := range failingServers {
+		t.Run(failure.name, func(t *testing.T) {
+			if why := notOnRedis6[failure.name]; old && why != "" {
 				t.Skip("NOT TESTED on Redis 6: ", why)
 			}
 			t.Parallel()
-			s := redistest.Start(t, redistest.WithArgs(ill.args...))
+			s := redistest.Start(t, redistest.WithArgs(failure.args...))
 			rdb := s.Client()
-			if ill.make != nil {
-				if seen := ill.make(t, s); seen != nil {
+			if failure.make != nil {
+				if seen := failure.make(t, s); seen != nil {
 					rdb = seen
 				}
 			}
@@ -84,18 +86,23 @@ func TestIllServers(t *testing.T) {
 			for _, h := range []driver.Hold{hold("k"), waiting(hold("k")), shared} {
 				var err error
 				began := time.Now()
-				within(t, 1500*time.Millisecond, func() { _, err = store.Acquire(t.Context(), h) }) // without an answer it takes longer
-				want(t, err, ill.want)
+				within(t, 1500*time.Millisecond, func() { _, err = store.Acquire(t.Context(), h) }) // less than a timeout
+				want(t, err, failure.want)
 				for _, other := range []error{driver.ErrUnavailable, driver.ErrDenied, driver.ErrConflict, driver.ErrNotAcquired} {
-					if other != ill.want && errors.Is(err, other) {
+					if other != failure.want && errors.Is(err, other) {
 						t.Errorf("%v is %v, too", err, other)
 					}
 				}
-				var reply redis.Error
-				if !errors.As(err, &reply) || ill.want == driver.ErrUnavailable && !strings.Contains(reply.Error(), ill.name) {
-					t.Errorf("the server's %s is not to be had from %v", ill.name, err)
+				// This server has never accepted a write, so READONLY may be a wrong address.
+				if isOutage := failure.want == driver.ErrUnavailable && failure.name != "READONLY"; driver.IsOutage(err) != isOutage {
+					t.Errorf("IsOutage(%v) is not %v", err, isOutage)
 				}
-				if ill.want == driver.ErrUnavailable && time.Since(began) < 400*time.Millisecond { // else a reply may have been lost, on a busy machine
+
+				var reply redis.Error
+				if !errors.As(err, &reply) || failure.want == driver.ErrUnavailable && !strings.Contains(reply.Error(), failure.name) {
+					t.Errorf("the reply %s is not wrapped in %v", failure.name, err)
+				}
+				if failure.want == driver.ErrUnavailable && time.Since(began) < 400*time.Millisecond { // otherwise a busy machine may have caused a retry
 					want(t, err, driver.ErrUnsent)
 				}
 			}
@@ -105,7 +112,7 @@ func TestIllServers(t *testing.T) {
 
 func failToSave(t *testing.T, s *redistest.Server) *redis.Client {
 	ctx, rdb := t.Context(), s.Client()
-	must(t, os.Mkdir(filepath.Join(s.Dir(), "dump.rdb"), 0o700)) // where the file should go
+	must(t, os.Mkdir(filepath.Join(s.Dir(), "dump.rdb"), 0o700)) // blocks the file
 	must(t, rdb.ConfigSet(ctx, "save", "3600 1").Err())
 	must(t, rdb.Set(ctx, "x", 1, 0).Err())
 	must(t, rdb.BgSave(ctx).Err())
@@ -134,8 +141,8 @@ func busy(t *testing.T, s *redistest.Server) *redis.Client {
 	return nil
 }
 
-// background runs do until the test ends, and returns when the server says to others what is expected.
-func background(t *testing.T, s *redistest.Server, says string, do func(rdb *redis.Client), stop func()) {
+// background runs do until the test ends. It returns when other clients get the expected error.
+func background(t *testing.T, s *redistest.Server, replyPrefix string, do func(rdb *redis.Client), stop func()) {
 	done := make(chan struct{})
 	slow := s.NewClient(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = time.Minute, -1 })
 	go func() {
@@ -147,14 +154,14 @@ func background(t *testing.T, s *redistest.Server, says string, do func(rdb *red
 		<-done
 	})
 	probe := s.NewClient(func(o *redis.Options) { o.MaxRetries = -1 })
-	eventually(t, says, func() bool {
+	eventually(t, replyPrefix, func() bool {
 		err := probe.Get(context.Background(), "x").Err()
-		return err != nil && strings.HasPrefix(err.Error(), says)
+		return err != nil && strings.HasPrefix(err.Error(), replyPrefix)
 	})
 }
 
-// Whoever may not do all that a lock needs has none, and leaves none behind.
-func TestDeniedLeavesNothing(t *testing.T) {
+// A user that lacks a command gets no lock, and leaves none behind.
+func TestACL_DeniedLeavesNoLock(t *testing.T) {
 	s := redistest.Start(t)
 	admin := s.Client()
 	for _, command := range []string{"-time", "-mget", "-pttl", "-zadd", "-zrem", "-type", "-set"} {
@@ -173,8 +180,9 @@ func TestDeniedLeavesNothing(t *testing.T) {
 	}
 }
 
-// A server that lacks a command repeats its arguments. Errors reach logs, where neither keys nor owners belong.
-func TestErrorsTellNoArguments(t *testing.T) {
+// Redis quotes the arguments of an unknown command. Errors are logged, so they must contain neither
+// keys nor owner tokens.
+func TestErrors_OmitArguments(t *testing.T) {
 	for _, command := range []string{"SET", "EVALSHA"} {
 		store, h := open(t, redistest.Start(t, redistest.WithArgs("--rename-command", command, "")).Client()), hold("patient:smith")
 		_, acquired := store.Acquire(t.Context(), h)
@@ -189,8 +197,8 @@ func TestErrorsTellNoArguments(t *testing.T) {
 	}
 }
 
-// A full server grants nothing new, but all who hold something can release it, also with what is to be kept.
-func TestReleasesOnAFullServer(t *testing.T) {
+// A full server grants no new locks, but holders can still renew, release and complete.
+func TestRelease_OnFullServer(t *testing.T) {
 	s := redistest.Start(t)
 	admin, store := s.Client(), open(t, s.Client())
 	var holds []driver.Hold
@@ -220,8 +228,8 @@ func TestReleasesOnAFullServer(t *testing.T) {
 	}
 }
 
-// A server that is full refuses to write. What it knows it tells all the same: completed work is not done again.
-func TestAFullServerTellsWhatIsDone(t *testing.T) {
+// A full server still reports completed work, so that it does not run again.
+func TestAcquire_CompletedOnFullServer(t *testing.T) {
 	s := redistest.Start(t)
 	store := open(t, s.Client())
 	h := hold("k")
@@ -235,7 +243,7 @@ func TestAFullServerTellsWhatIsDone(t *testing.T) {
 	for _, h := range []driver.Hold{hold("k"), waiting(hold("k")), shared} {
 		_, err := store.Acquire(t.Context(), h)
 		if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || !busy.Completed {
-			t.Errorf("who asks is told %v", err)
+			t.Errorf("got %v, want completed", err)
 		}
 	}
 }

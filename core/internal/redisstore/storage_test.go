@@ -12,15 +12,16 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// Two services share a server, each with its own prefix and one rule for it. Neither can do a thing to the other's locks.
-func TestTenants(t *testing.T) {
+// Two services share a server, each with an ACL rule for its own prefix. Neither can touch the
+// other's locks.
+func TestACL_SeparatesPrefixes(t *testing.T) {
 	ctx := t.Context()
 	s := redistest.Start(t)
 	if s.Before(6, 2) {
 		t.Skip("NOT TESTED: this Redis has no rules for channels")
 	}
 	shop := open(t, as(t, s, "shop", "+@all", "-@dangerous", "~shop:*", "&shop:*"))
-	stranger := as(t, s, "blog", "+@all", "-@dangerous", "~blog:*", "&blog:*")
+	otherService := as(t, s, "blog", "+@all", "-@dangerous", "~blog:*", "&blog:*")
 
 	short, long := hold("order:42"), hold(strings.Repeat("long", 300))
 	for _, h := range []*driver.Hold{&short, &long} {
@@ -33,7 +34,7 @@ func TestTenants(t *testing.T) {
 	}
 	h := hold("warm")
 	h.Key.Prefix = "shop:"
-	must(t, release(shop, acquire(t, shop, h))) // so that there is a fence counter
+	must(t, release(shop, acquire(t, shop, h))) // creates the fence counter
 
 	keys := s.Client().Keys(ctx, "*").Val()
 	if len(keys) < 5 {
@@ -44,19 +45,19 @@ func TestTenants(t *testing.T) {
 			t.Errorf("%q lives for %v", key, ttl)
 		}
 		for what, err := range map[string]error{
-			"read":      stranger.Get(ctx, key).Err(),
-			"set":       stranger.Set(ctx, key, "9007199254740993", 0).Err(),
-			"delete":    stranger.Del(ctx, key).Err(),
-			"make hash": stranger.HSet(ctx, key, "a", "b").Err(),
-			"publish":   stranger.Publish(ctx, key, "").Err(),
-			"subscribe": subscribe(t, stranger, key),
+			"read":      otherService.Get(ctx, key).Err(),
+			"set":       otherService.Set(ctx, key, "9007199254740993", 0).Err(),
+			"delete":    otherService.Del(ctx, key).Err(),
+			"make hash": otherService.HSet(ctx, key, "a", "b").Err(),
+			"publish":   otherService.Publish(ctx, key, "").Err(),
+			"subscribe": subscribe(t, otherService, key),
 		} {
 			if err == nil || !strings.Contains(err.Error(), "NOPERM") {
 				t.Errorf("another service may %s %q: %v", what, key, err)
 			}
 		}
 	}
-	_, err := open(t, stranger).Acquire(ctx, hold("order:42"))
+	_, err := open(t, otherService).Acquire(ctx, hold("order:42"))
 	want(t, err, driver.ErrDenied)
 	must(t, release(shop, short))
 	must(t, release(shop, long))
@@ -69,8 +70,8 @@ func subscribe(t *testing.T, rdb *redis.Client, channel string) error {
 	return err
 }
 
-// A counter that nobody can have reached is not believed, or all later fences would be one.
-func TestFenceCounterThatIsNone(t *testing.T) {
+// An impossible counter value is rejected, because all later tokens would be equal.
+func TestFence_InvalidCounter(t *testing.T) {
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
 	store := open(t, rdb)
@@ -95,8 +96,8 @@ func TestFenceCounterThatIsNone(t *testing.T) {
 	must(t, release(store, acquire(t, store, hold("k"))))
 }
 
-// Fences grow whatever happens to the server.
-func TestFencesGrow(t *testing.T) {
+// Tokens grow across deletion, expiry, a clock that is set back, and a restart.
+func TestFence_AlwaysGrows(t *testing.T) {
 	s := redistest.Start(t, redistest.WithFaketime("+1h"), redistest.WithPersistence())
 	admin, store := s.Client(), open(t, s.Client())
 	last := int64(0)
@@ -130,7 +131,7 @@ func TestFencesGrow(t *testing.T) {
 	must(t, release(store, next(hold("k"))))
 }
 
-// What is no lock stays as it is, and another library's lock is one.
+// A value that is not a lock is left alone. Another library's lock counts as held.
 func TestForeignValues(t *testing.T) {
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
@@ -176,7 +177,7 @@ func TestForeignValues(t *testing.T) {
 	must(t, release(store, acquire(t, store, hold("theirs"))))
 }
 
-// GET shows a person who has the lock, and since when.
+// GET shows who holds the lock and since when.
 func TestValueIsReadable(t *testing.T) {
 	rdb := redistest.Start(t).Client()
 	h := hold("order:42")
@@ -189,8 +190,8 @@ func TestValueIsReadable(t *testing.T) {
 	}
 }
 
-// A reader stays while others complete their work beside it. What was kept for a moment does not stay with it.
-func TestWhatIsOverLeavesASharedKey(t *testing.T) {
+// One reader stays while others complete. Their expired completions do not accumulate.
+func TestShared_ExpiredCompletionsAreRemoved(t *testing.T) {
 	server := redistest.Start(t)
 	s := open(t, server.Client())
 	reader := hold("k")
@@ -210,8 +211,8 @@ func TestWhatIsOverLeavesASharedKey(t *testing.T) {
 	}
 }
 
-// The last reader's release comes after its time was over, as that of a process which stood still. Who waits is told of it.
-func TestALateReaderLeavesNothing(t *testing.T) {
+// The last reader releases after its TTL, as a paused process does. The waiter is still woken.
+func TestShared_LateReleaseDeletesKey(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	s := open(t, server.Client())
@@ -235,15 +236,15 @@ func TestALateReaderLeavesNothing(t *testing.T) {
 	select {
 	case turn := <-turns:
 		if turn != writer.Turn {
-			t.Errorf("%q is told, and %q waits", turn, writer.Turn)
+			t.Errorf("woke %q, want %q", turn, writer.Turn)
 		}
 	case <-time.After(5 * time.Second):
-		t.Error("nobody is told")
+		t.Error("the waiter was not woken")
 	}
 }
 
-// Two permits become free before the first who waits has come for one. The second is told as well.
-func TestEachPermitIsTakenAtOnce(t *testing.T) {
+// Two permits are released before the first waiter acquires. The second waiter is woken too.
+func TestLimited_WakesNextWaiter(t *testing.T) {
 	s := open(t, redistest.Start(t).Client())
 	permit := func() driver.Hold {
 		h := waiting(hold("k"))
@@ -267,13 +268,14 @@ func TestEachPermitIsTakenAtOnce(t *testing.T) {
 		select {
 		case turn = <-turns:
 		case <-time.After(5 * time.Second):
-			t.Fatal("a permit is free, and who waits for it is not told")
+			t.Fatal("a permit is free, but its waiter was not woken")
 		}
 	}
 }
 
-// A writer waits for two readers. The one with more time leaves, and the other has died: its own time is all that is left to wait for.
-func TestAWriterLearnsForHowLongTheOthersStay(t *testing.T) {
+// A writer waits for two readers. When the one with the longer TTL leaves, the writer is woken, so
+// that it waits only for the shorter TTL of the other, which may have crashed.
+func TestShared_ReleaseWakesWriter(t *testing.T) {
 	s := open(t, redistest.Start(t).Client())
 	long, short, writer := hold("k"), hold("k"), waiting(hold("k"))
 	long.Kind, short.Kind, short.TTL = driver.Shared, driver.Shared, 10*time.Second
@@ -288,6 +290,6 @@ func TestAWriterLearnsForHowLongTheOthersStay(t *testing.T) {
 	select {
 	case <-turns:
 	case <-time.After(5 * time.Second):
-		t.Error("he is not told")
+		t.Error("the writer was not woken")
 	}
 }

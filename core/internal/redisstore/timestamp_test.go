@@ -15,45 +15,46 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// oldLock is a service that still speaks the protocol with plain commands: SETNX, GET, GETSET, DEL.
-type oldLock struct {
+// legacyLock is a client of the legacy protocol, with plain SETNX, GET, GETSET and DEL.
+type legacyLock struct {
 	rdb  redis.Cmdable
 	key  string
 	ttl  time.Duration
 	ends int64
 }
 
-func (o *oldLock) now(ctx context.Context) int64 { return o.rdb.Time(ctx).Val().UnixMilli() }
+func (o *legacyLock) now(ctx context.Context) int64 { return o.rdb.Time(ctx).Val().UnixMilli() }
 
-// try takes the lock if it is free or has ended.
-func (o *oldLock) try(ctx context.Context) bool {
+// try acquires the lock if it is free or has expired.
+func (o *legacyLock) try(ctx context.Context) bool {
 	o.ends = o.now(ctx) + o.ttl.Milliseconds()
 	if o.rdb.SetNX(ctx, o.key, o.ends, 0).Val() {
 		return true
 	}
-	stood, err := o.rdb.Get(ctx, o.key).Int64()
+	previous, err := o.rdb.Get(ctx, o.key).Int64()
 	now := o.now(ctx)
-	if err != nil || stood >= now {
+	if err != nil || previous >= now {
 		return false
 	}
 	o.ends = now + o.ttl.Milliseconds()
 	found, err := o.rdb.GetSet(ctx, o.key, o.ends).Int64()
-	return err == nil && found == stood
+	return err == nil && found == previous
 }
 
-func (o *oldLock) release(ctx context.Context) {
-	if o.now(ctx) <= o.ends { // else it may be another's by now
+func (o *legacyLock) release(ctx context.Context) {
+	if o.now(ctx) <= o.ends { // otherwise another client may hold it by now
 		o.rdb.Del(ctx, o.key)
 	}
 }
 
-// Both sides keep each other out; a holder that has crashed is replaced, and a late one is told.
-func TestOldSideAndNew(t *testing.T) {
+// Legacy and new clients exclude each other. A crashed holder is replaced, and a late one learns of
+// its loss.
+func TestTimestamp_ExcludesLegacyClient(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
 	store := redisstore.NewTimestamp(rdb)
-	old := &oldLock{rdb: rdb, key: "k", ttl: time.Second}
+	old := &legacyLock{rdb: rdb, key: "k", ttl: time.Second}
 
 	h := acquire(t, store.Store, hold("k"))
 	if old.try(ctx) {
@@ -85,8 +86,8 @@ func TestOldSideAndNew(t *testing.T) {
 	}
 }
 
-// A time that is not ours ends the hold, whoever has put it there.
-func TestTimestampOverwritten(t *testing.T) {
+// A different timestamp at the key ends the hold.
+func TestTimestamp_Overwritten(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
@@ -98,13 +99,13 @@ func TestTimestampOverwritten(t *testing.T) {
 	_, err := store.Extend(ctx, h)
 	want(t, err, driver.ErrTaken)
 	want(t, release(store.Store, h), driver.ErrTaken)
-	if stands := rdb.Get(ctx, "k").Val(); stands != late {
-		t.Errorf("%s stands there, want %s", stands, late)
+	if stored := rdb.Get(ctx, "k").Val(); stored != late {
+		t.Errorf("the key holds %s, want %s", stored, late)
 	}
 }
 
-// What is no time in ms is left alone.
-func TestNoTimestamps(t *testing.T) {
+// A value that is not a timestamp in milliseconds is left alone.
+func TestTimestamp_OtherValues(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
@@ -132,8 +133,8 @@ func TestNoTimestamps(t *testing.T) {
 	}
 }
 
-// Both sides in a crowd: the counter that they guard stays exact.
-func TestCrowdOfBothSides(t *testing.T) {
+// A counter guarded by both kinds of client stays exact.
+func TestTimestamp_Contention(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
@@ -153,7 +154,7 @@ func TestCrowdOfBothSides(t *testing.T) {
 		})
 	}
 	for range each {
-		old := &oldLock{rdb: rdb, key: "k", ttl: time.Minute}
+		old := &legacyLock{rdb: rdb, key: "k", ttl: time.Minute}
 		locked(func() bool { return old.try(ctx) }, func() { old.release(ctx) })
 		h := hold("k")
 		locked(func() bool { _, err := store.Acquire(ctx, h); return err == nil }, func() { must(t, release(store.Store, h)) })
@@ -164,8 +165,8 @@ func TestCrowdOfBothSides(t *testing.T) {
 	}
 }
 
-// The way on: what one store holds is held in the eyes of the other, and fences grow from one to the other.
-func TestTimestampToRedis(t *testing.T) {
+// Timestamp and Redis see each other's locks as held, and tokens grow from one to the other.
+func TestTimestamp_MigrationToRedis(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).Client()
 	stores := []driver.Backend{redisstore.NewTimestamp(rdb), redisstore.New(rdb)}
@@ -179,7 +180,7 @@ func TestTimestampToRedis(t *testing.T) {
 		}
 		last, h.Fence = grant.Fence, grant.Fence
 		part := hold("k")
-		if part.Join = h.Owner; i%2 == 1 { // in a call that the holder makes
+		if part.Join = h.Owner; i%2 == 1 { // as in a call to another service
 			_, err = stores[1].Acquire(t.Context(), part)
 			must(t, err)
 		}

@@ -7,10 +7,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Client is a new client of this server with go-redis' own settings, closed at the end of the test.
+// Client returns a client of this server with go-redis' defaults. It is closed when the test ends.
 func (s *Server) Client() *redis.Client { return s.NewClient(nil) }
 
-// NewClient is Client with the settings that mod makes.
+// NewClient is like Client, with the options that mod sets.
 func (s *Server) NewClient(mod func(*redis.Options)) *redis.Client {
 	opts := &redis.Options{Addr: s.Addr()}
 	if mod != nil {
@@ -21,8 +21,8 @@ func (s *Server) NewClient(mod func(*redis.Options)) *redis.Client {
 	return rdb
 }
 
-// ask sends one command on a connection of its own, which no restart can have broken before.
-func (s *Server) ask(args ...any) *redis.Cmd {
+// do runs one command on a new connection, so that an earlier restart cannot affect it.
+func (s *Server) do(args ...any) *redis.Cmd {
 	rdb := redis.NewClient(&redis.Options{Addr: s.Addr(), MaxRetries: -1, DialerRetries: 1, DialTimeout: time.Second})
 	defer func() { _ = rdb.Close() }()
 	return rdb.Do(context.Background(), args...)

@@ -6,10 +6,11 @@ import (
 	"path/filepath"
 )
 
-// clockEnv is what puts a server into another time: libfaketime, which reads the time to tell from a file, at each call.
+// clockEnv returns the environment that fakes the server's clock with libfaketime, which reads the
+// time from a file on every call.
 //
-// Debian's redis-server hangs at its start unless libc is preloaded beside libfaketime. The monotonic clock stays true,
-// as it does when an operator or NTP sets a machine's clock.
+// Debian's redis-server hangs at start-up unless libc is preloaded too. The monotonic clock is left
+// alone, as it is when an operator or NTP sets the time.
 func (s *Server) clockEnv() ([]string, error) {
 	if s.cfg.faketime == "" {
 		return nil, nil
@@ -26,8 +27,9 @@ func (s *Server) clockEnv() ([]string, error) {
 	}, nil
 }
 
-// SetClock changes the time of a server started with WithFaketime, from its next reading on: "+1h" and "-30s" against
-// the true time, "x0.5" for half the speed since its start, "+0" for the truth. It outlasts restarts.
+// SetClock changes the clock of a server started with [WithFaketime]: "+1h" and "-30s" are offsets
+// from the real time, "x0.5" is half speed since its start, and "+0" is the real time. The setting
+// survives restarts.
 func (s *Server) SetClock(spec string) {
 	s.t.Helper()
 	if s.cfg.faketime == "" {
@@ -41,10 +43,10 @@ func (s *Server) SetClock(spec string) {
 
 func (s *Server) clockFile() string { return filepath.Join(s.base, "clock") }
 
-// writeClock puts the whole file there at once: the server may read it at any instant.
+// writeClock replaces the file atomically, because the server may read it at any time.
 func (s *Server) writeClock(spec string) error {
 	if spec == "" || spec[0] == 'x' {
-		spec = "+0 " + spec // libfaketime takes no heed of a speed alone
+		spec = "+0 " + spec // libfaketime ignores a speed without an offset
 	}
 	next := s.clockFile() + ".next"
 	if err := os.WriteFile(next, []byte(spec+"\n"), 0o600); err != nil {
@@ -53,8 +55,8 @@ func (s *Server) writeClock(spec string) error {
 	return os.Rename(next, s.clockFile())
 }
 
-// sweepFaketime removes the shared memory that libfaketime leaves behind in a process that was killed.
-func sweepFaketime(pid int) {
+// removeFaketimeFiles removes the shared memory that libfaketime leaves behind when it is killed.
+func removeFaketimeFiles(pid int) {
 	for _, kind := range []string{"faketime_shm_%d", "sem.faketime_sem_%d"} {
 		_ = os.Remove(filepath.Join("/dev/shm", fmt.Sprintf(kind, pid)))
 	}

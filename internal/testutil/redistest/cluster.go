@@ -10,33 +10,34 @@ import (
 
 const slots = 16384
 
-// Cluster is a Redis Cluster of servers on loopback. Its nodes may be paused, killed and restarted like any server.
+// Cluster is a Redis Cluster on loopback. Its nodes can be paused, killed and restarted.
 type Cluster struct {
 	t     testing.TB
-	nodes []*Server // the first masters at the front
+	nodes []*Server // the initial masters come first
 }
 
-// StartCluster starts masters that share the slots evenly, each with its replicas, and waits until every node has
-// every other in its view and says that the cluster is well.
+// StartCluster starts masters that share the slots evenly, each with its replicas. It returns when
+// all nodes know each other and report a healthy cluster.
 func StartCluster(t testing.TB, masters, replicasPerMaster int, opts ...Option) *Cluster {
 	t.Helper()
 	cfg := configure(t, opts).with(
 		"--cluster-enabled", "yes",
 		"--cluster-config-file", "nodes.conf",
-		"--cluster-node-timeout", "2000", // a dead master is replaced some 4 s later
+		"--cluster-node-timeout", "2000", // a dead master is replaced after about 4 s
 		"--repl-diskless-sync-delay", "0",
 	)
 	c := &Cluster{t: t, nodes: startAll(t, masters*(1+replicasPerMaster), cfg)}
 	c.setEpochs()
-	c.shareSlots(masters)
-	c.introduce()
+	c.assignSlots(masters)
+	c.meetAll()
 	c.attachReplicas(masters, replicasPerMaster)
 	c.WaitOK()
 	return c
 }
 
-// setEpochs gives each node an epoch of its own while they are still alone, also those that will be replicas. Else they settle it by
-// collisions, and a replica that has not heard of its master's new epoch is never elected.
+// setEpochs gives each node, including future replicas, a distinct epoch before they meet.
+// Otherwise they resolve collisions, and a replica that has missed its master's new epoch is never
+// elected.
 func (c *Cluster) setEpochs() {
 	c.t.Helper()
 	for i, n := range c.nodes {
@@ -44,7 +45,7 @@ func (c *Cluster) setEpochs() {
 	}
 }
 
-func (c *Cluster) shareSlots(masters int) {
+func (c *Cluster) assignSlots(masters int) {
 	c.t.Helper()
 	for i, n := range c.nodes[:masters] {
 		args := []any{"CLUSTER", "ADDSLOTS"}
@@ -55,8 +56,8 @@ func (c *Cluster) shareSlots(masters int) {
 	}
 }
 
-// introduce makes each pair of nodes meet, which is faster than to wait for gossip.
-func (c *Cluster) introduce() {
+// meetAll makes each pair of nodes meet, which is faster than waiting for gossip.
+func (c *Cluster) meetAll() {
 	c.t.Helper()
 	for i, n := range c.nodes {
 		for _, other := range c.nodes[i+1:] {
@@ -80,19 +81,20 @@ func (c *Cluster) attachReplicas(masters, each int) {
 		master := c.nodes[i/each]
 		id := c.id(master)
 		mustPoll(c.t, fmt.Sprint("replica of ", master), func() error {
-			return n.ask("CLUSTER", "REPLICATE", id).Err()
+			return n.do("CLUSTER", "REPLICATE", id).Err()
 		})
 	}
 }
 
-// WaitOK waits until every node that runs says cluster_state:ok and every replica that runs is in step.
+// WaitOK waits until every running node reports cluster_state:ok and every running replica is in
+// sync.
 func (c *Cluster) WaitOK() {
 	c.t.Helper()
-	mustPoll(c.t, "the cluster to be well", func() error { return c.each((*Server).clusterOK) })
+	mustPoll(c.t, "a healthy cluster", func() error { return c.each((*Server).checkClusterOK) })
 }
 
-func (s *Server) clusterOK() error {
-	info, err := s.ask("CLUSTER", "INFO").Text()
+func (s *Server) checkClusterOK() error {
+	info, err := s.do("CLUSTER", "INFO").Text()
 	if err != nil {
 		return err
 	}
@@ -106,22 +108,22 @@ func (s *Server) clusterOK() error {
 	if v.self().master() {
 		return nil
 	}
-	return s.replicating()
+	return s.checkReplicating()
 }
 
-// replicating is nil when the server is a replica that has its master's data.
-func (s *Server) replicating() error {
-	info, err := s.ask("INFO", "replication").Text()
+// checkReplicating returns nil if the server is a replica that has its master's data.
+func (s *Server) checkReplicating() error {
+	info, err := s.do("INFO", "replication").Text()
 	if err == nil && !strings.Contains(info, "master_link_status:up") {
 		err = fmt.Errorf("INFO replication: %s", info)
 	}
 	return err
 }
 
-// Nodes are all servers, masters first as the cluster was started.
+// Nodes returns all servers, the initial masters first.
 func (c *Cluster) Nodes() []*Server { return c.nodes }
 
-// Addrs are the addresses of all servers.
+// Addrs returns the addresses of all servers.
 func (c *Cluster) Addrs() []string { return addrs(c.nodes) }
 
 func addrs(servers []*Server) []string {
@@ -132,10 +134,10 @@ func addrs(servers []*Server) []string {
 	return all
 }
 
-// Client is a new client of the cluster with go-redis' own settings, closed at the end of the test.
+// Client returns a client of the cluster with go-redis' defaults. It is closed when the test ends.
 func (c *Cluster) Client() *redis.ClusterClient { return c.NewClient(nil) }
 
-// NewClient is Client with the settings that mod makes.
+// NewClient is like Client, with the options that mod sets.
 func (c *Cluster) NewClient(mod func(*redis.ClusterOptions)) *redis.ClusterClient {
 	opts := &redis.ClusterOptions{Addrs: c.Addrs()}
 	if mod != nil {
@@ -146,21 +148,21 @@ func (c *Cluster) NewClient(mod func(*redis.ClusterOptions)) *redis.ClusterClien
 	return rdb
 }
 
-// each asks every node that runs, and stops at the first complaint.
-func (c *Cluster) each(ask func(*Server) error) error {
+// each calls check for every running node, and returns the first error.
+func (c *Cluster) each(check func(*Server) error) error {
 	for _, n := range c.running() {
-		if err := ask(n); err != nil {
+		if err := check(n); err != nil {
 			return fmt.Errorf("%v: %w", n, err)
 		}
 	}
 	return nil
 }
 
-// running leaves out the nodes that a test has killed or paused.
+// running returns the nodes that are neither killed nor paused.
 func (c *Cluster) running() []*Server {
 	var up []*Server
 	for _, n := range c.nodes {
-		if n.answers() {
+		if n.isResponsive() {
 			up = append(up, n)
 		}
 	}
@@ -169,28 +171,28 @@ func (c *Cluster) running() []*Server {
 
 func (c *Cluster) must(n *Server, args ...any) {
 	c.t.Helper()
-	if err := n.ask(args...).Err(); err != nil {
+	if err := n.do(args...).Err(); err != nil {
 		c.t.Fatalf("redistest: %v: %v: %v", n, args[:2], err)
 	}
 }
 
 func (c *Cluster) id(n *Server) string {
 	c.t.Helper()
-	id, err := n.ask("CLUSTER", "MYID").Text()
+	id, err := n.do("CLUSTER", "MYID").Text()
 	if err != nil {
 		c.t.Fatalf("redistest: %v: %v", n, err)
 	}
 	return id
 }
 
-// slot asks a node for the slot of key, so that nothing here has to know hash tags.
+// slot returns the slot of key, as a node computes it.
 func (c *Cluster) slot(key string) int {
 	c.t.Helper()
 	for _, n := range c.running() {
-		if slot, err := n.ask("CLUSTER", "KEYSLOT", key).Int(); err == nil {
+		if slot, err := n.do("CLUSTER", "KEYSLOT", key).Int(); err == nil {
 			return slot
 		}
 	}
-	c.t.Fatal("redistest: no node of the cluster answers")
+	c.t.Fatal("redistest: no node of the cluster replies")
 	return 0
 }

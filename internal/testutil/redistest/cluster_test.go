@@ -10,7 +10,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// slow marks the tests that wait for servers to find one another.
+// slow marks tests that wait for servers to discover each other.
 func slow(t *testing.T) {
 	if testing.Short() {
 		t.Skip("not with -short: servers take seconds to find one another")

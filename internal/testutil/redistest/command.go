@@ -8,7 +8,7 @@ import (
 	"strconv"
 )
 
-// command builds the server's command line and writes what it wants to find on disk.
+// command builds the server's command line and writes the files that it needs.
 func (s *Server) command() (*exec.Cmd, error) {
 	if err := os.MkdirAll(s.Dir(), 0o700); err != nil {
 		return nil, err
@@ -29,7 +29,8 @@ func (s *Server) command() (*exec.Cmd, error) {
 	return cmd, err
 }
 
-// writeConf writes the configuration file once. The server rewrites it, and is to find what it wrote when it restarts.
+// writeConf writes the configuration file unless it exists. The server rewrites that file, and must
+// find its own version after a restart.
 func (s *Server) writeConf() (args []string, err error) {
 	if s.cfg.conf == nil {
 		return nil, nil
@@ -44,8 +45,8 @@ func (s *Server) writeConf() (args []string, err error) {
 	return []string{file}, nil
 }
 
-// defaults make a server that keeps nothing on disk. The log goes to standard output, and so shares a file with what
-// the server says before it has read its configuration.
+// defaults returns the arguments for a server without persistence. It logs to standard output, so
+// that one file also has the messages from before it reads its configuration.
 func (s *Server) defaults() []string {
 	return []string{
 		"--port", strconv.Itoa(s.port), "--bind", "127.0.0.1", "--protected-mode", "no",

@@ -1,10 +1,11 @@
-// Package redistest starts real redis-server processes for tests: one, several independent ones, a cluster, or a
-// Sentinel set. They listen on loopback, live in the test's temporary folder and are gone when the test is, also when
-// it panics or its binary is killed. They can be paused, killed, restarted, cut off and put into another time.
+// Package redistest starts real redis-server processes for tests: one, several independent ones, a
+// Cluster, or a Sentinel set. They listen on loopback, use the test's temporary directory, and end
+// with the test, even if it panics or its binary is killed. They can be paused, killed, restarted,
+// cut off and given a fake clock.
 //
-// Without a redis-server in the PATH a test is skipped; with LATCHKIT_REQUIRE_REDIS=1 it fails instead.
-// LATCHKIT_REDIS_SERVER names another binary, such as a newer Redis or a Valkey.
+// Without redis-server in the PATH a test is skipped, or fails if LATCHKIT_REQUIRE_REDIS=1.
+// LATCHKIT_REDIS_SERVER selects another binary, such as a newer Redis or Valkey.
 //
-// Everything here waits by polling up to a deadline and calls t.Fatal beyond it, so it is to be called from the test's
-// own goroutine.
+// Functions that wait poll until a deadline and then call t.Fatal, so call them from the test's own
+// goroutine.
 package redistest

@@ -5,13 +5,14 @@ import (
 	"fmt"
 )
 
-// MasterFor is the running server that serves key. While the cluster is in two minds it is the one elected last.
+// MasterFor returns the running server that serves key. If two claim it, it returns the one that
+// was elected last.
 func (c *Cluster) MasterFor(key string) *Server {
 	c.t.Helper()
 	slot := c.slot(key)
 	var master *Server
 	mustPoll(c.t, "a master for "+key, func() error {
-		master = c.claimant(slot)
+		master = c.slotOwner(slot)
 		if master == nil {
 			return fmt.Errorf("slot %d is served by nobody", slot)
 		}
@@ -20,8 +21,8 @@ func (c *Cluster) MasterFor(key string) *Server {
 	return master
 }
 
-// claimant is the running node that itself says that it serves slot; of two, the one with the greater epoch.
-func (c *Cluster) claimant(slot int) *Server {
+// slotOwner returns the running node with the highest epoch that claims slot, or nil.
+func (c *Cluster) slotOwner(slot int) *Server {
 	var best *Server
 	epoch := -1
 	for _, n := range c.running() {
@@ -36,35 +37,35 @@ func (c *Cluster) claimant(slot int) *Server {
 	return best
 }
 
-// Failover makes a replica of key's master take over in agreement with it, and returns the new master once every
+// Failover performs a manual failover of the master of key. It returns the new master once every
 // running node knows it.
 func (c *Cluster) Failover(key string) *Server {
 	c.t.Helper()
 	old := c.MasterFor(key)
 	replica := c.replicaOf(old)
-	mustPoll(c.t, "CLUSTER FAILOVER", func() error { return replica.ask("CLUSTER", "FAILOVER").Err() })
+	mustPoll(c.t, "CLUSTER FAILOVER", func() error { return replica.do("CLUSTER", "FAILOVER").Err() })
 	return c.WaitFailover(key, old)
 }
 
-// WaitFailover waits until another server than old serves key in the eyes of every running node, and returns it. It is
-// for the test that has killed, paused or cut off the old master.
+// WaitFailover waits until every running node agrees that a server other than old serves key, and
+// returns that server. Call it after killing, pausing or cutting off old.
 func (c *Cluster) WaitFailover(key string, old *Server) *Server {
 	c.t.Helper()
 	slot := c.slot(key)
 	var master *Server
 	mustPoll(c.t, "a failover", func() error {
-		master = c.claimant(slot)
+		master = c.slotOwner(slot)
 		if master == nil || master == old {
 			return errors.New("no new master")
 		}
-		return c.agree(slot, master)
+		return c.checkAgreement(slot, master)
 	})
 	c.WaitOK()
 	return master
 }
 
-// agree is nil when every running node sees master serve slot.
-func (c *Cluster) agree(slot int, master *Server) error {
+// checkAgreement returns nil if every running node sees master as the owner of slot.
+func (c *Cluster) checkAgreement(slot int, master *Server) error {
 	return c.each(func(n *Server) error {
 		v, err := n.view()
 		if err == nil && v.owner(slot) != master.port {
@@ -74,7 +75,7 @@ func (c *Cluster) agree(slot int, master *Server) error {
 	})
 }
 
-// replicaOf is a running replica of master.
+// replicaOf returns a running replica of master.
 func (c *Cluster) replicaOf(master *Server) *Server {
 	c.t.Helper()
 	id := c.id(master)
@@ -86,7 +87,7 @@ func (c *Cluster) replicaOf(master *Server) *Server {
 				return nil
 			}
 		}
-		return errors.New("none runs")
+		return errors.New("none is running")
 	})
 	return replica
 }

@@ -10,7 +10,7 @@ const logTail = 40 // lines
 
 func (s *Server) logFile() string { return filepath.Join(s.base, "redis.log") }
 
-// Log is the end of what the server has written, over all its restarts.
+// Log returns the last lines that the server has logged, across restarts.
 func (s *Server) Log() string {
 	all, err := os.ReadFile(s.logFile())
 	if err != nil {

@@ -1,7 +1,7 @@
 package redistest
 
-// Migration is a slot on its way from one master to another. Between its steps clients are answered with ASK and
-// TRYAGAIN, after the last with MOVED.
+// Migration is the move of a slot from one master to another. Between its steps clients get ASK and
+// TRYAGAIN, and after the last one MOVED.
 type Migration struct {
 	From, To *Server
 
@@ -9,7 +9,7 @@ type Migration struct {
 	slot int
 }
 
-// MigrateSlot moves the slot of key, with all that is in it, to another master.
+// MigrateSlot moves the slot of key, with all its keys, to another master.
 func (c *Cluster) MigrateSlot(key string) (from, to *Server) {
 	c.t.Helper()
 	m := c.StartMigration(key)
@@ -18,7 +18,7 @@ func (c *Cluster) MigrateSlot(key string) (from, to *Server) {
 	return m.From, m.To
 }
 
-// StartMigration announces that the slot of key goes to another master. No key is moved yet.
+// StartMigration marks the slot of key as migrating to another master. It moves no keys.
 func (c *Cluster) StartMigration(key string) *Migration {
 	c.t.Helper()
 	from := c.MasterFor(key)
@@ -32,7 +32,7 @@ func (c *Cluster) StartMigration(key string) *Migration {
 func (m *Migration) MoveKeys() {
 	m.c.t.Helper()
 	for {
-		keys, err := m.From.ask("CLUSTER", "GETKEYSINSLOT", m.slot, 100).StringSlice()
+		keys, err := m.From.do("CLUSTER", "GETKEYSINSLOT", m.slot, 100).StringSlice()
 		if err != nil {
 			m.c.t.Fatalf("redistest: %v: %v", m.From, err)
 		}
@@ -47,7 +47,8 @@ func (m *Migration) MoveKeys() {
 	}
 }
 
-// Finish tells every master whose the slot is, the new one first, and waits until all nodes know.
+// Finish assigns the slot to its new master, starting with that node, and waits until all nodes
+// agree.
 func (m *Migration) Finish() {
 	m.c.t.Helper()
 	id := m.c.id(m.To)
@@ -56,7 +57,7 @@ func (m *Migration) Finish() {
 	for _, n := range m.c.masters() {
 		m.c.must(n, "CLUSTER", "SETSLOT", m.slot, "NODE", id)
 	}
-	mustPoll(m.c.t, "the slot to be seen at its new place", func() error { return m.c.agree(m.slot, m.To) })
+	mustPoll(m.c.t, "all nodes to agree on the slot's new master", func() error { return m.c.checkAgreement(m.slot, m.To) })
 }
 
 func (c *Cluster) masters() []*Server {
@@ -69,7 +70,7 @@ func (c *Cluster) masters() []*Server {
 	return all
 }
 
-// otherMaster is a running master that serves slots, and not this one.
+// otherMaster returns another running master that serves slots.
 func (c *Cluster) otherMaster(not *Server) *Server {
 	c.t.Helper()
 	for _, n := range c.masters() {

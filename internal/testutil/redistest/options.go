@@ -11,7 +11,7 @@ type Option func(*config)
 
 type config struct {
 	binary   string
-	args     []string                          // added to the defaults; the last word wins
+	args     []string                          // added to the defaults, which they override
 	conf     func(port int, dir string) string // contents of a configuration file that the server may rewrite
 	sentinel bool
 	faketime string // libfaketime to preload; none when empty
@@ -23,13 +23,13 @@ func WithArgs(args ...string) Option {
 	return func(c *config) { c.args = append(c.args, args...) }
 }
 
-// WithPersistence makes a server durable: every write is on disk before it is answered.
+// WithPersistence makes a server write every change to disk before it replies.
 func WithPersistence() Option {
 	return WithArgs("--appendonly", "yes", "--appendfsync", "always")
 }
 
-// WithFaketime starts servers in another time, such as "+1h", "-30s" or "x0.5", which SetClock can change later. The
-// test is skipped where libfaketime is missing.
+// WithFaketime starts servers with a fake clock, such as "+1h", "-30s" or "x0.5". See
+// [Server.SetClock]. The test is skipped if libfaketime is missing.
 func WithFaketime(spec string) Option {
 	return func(c *config) {
 		c.faketime = "wanted"
@@ -37,12 +37,12 @@ func WithFaketime(spec string) Option {
 	}
 }
 
-// WithBinary runs another server than the redis-server in the PATH.
+// WithBinary runs the given binary instead of the redis-server in the PATH.
 func WithBinary(path string) Option {
 	return func(c *config) { c.binary = path }
 }
 
-// configure reads the options, and skips the test when the machine lacks what they need.
+// configure applies the options, and skips the test if the machine lacks what they need.
 func configure(t testing.TB, opts []Option) config {
 	t.Helper()
 	c := config{binary: os.Getenv("LATCHKIT_REDIS_SERVER")}
@@ -56,7 +56,7 @@ func configure(t testing.TB, opts []Option) config {
 	return c
 }
 
-// with returns a copy with arguments in front of the user's, which may so overrule them.
+// with returns a copy with args before the caller's arguments, which can therefore override them.
 func (c config) with(args ...string) config {
 	c.args = slices.Concat(args, c.args)
 	return c

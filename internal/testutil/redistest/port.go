@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Ports are taken below the range from which systems serve outgoing connections, or one of those might occupy a port
-// while its server is down. A cluster's nodes talk on port + 10000, which has to be free as well.
+// Ports are taken from below the ephemeral range, or an outgoing connection might occupy one while
+// its server is down. Cluster nodes also use port + 10000, which must be free too.
 const (
 	firstPort = 12000
 	blockSize = 100
@@ -18,15 +18,15 @@ const (
 	busOffset = 10000
 )
 
-// Packages are tested in processes of their own, at the same time. So that they do not race for ports, each process
-// claims a block of them by listening on the block's first port for as long as it lives.
+// Packages are tested concurrently in separate processes. To avoid races, each process claims a
+// block of ports by listening on the block's first port until it exits.
 var ports struct {
 	sync.Mutex
 	claims []net.Listener
-	free   []int // taken at the front and put back at the end, so that a port rests between two servers
+	free   []int // first in, first out, so that a port is not reused at once
 }
 
-// Port returns a port that nobody listens on, and that no other test is given until this one ends.
+// Port returns a free port that is reserved for the test until it ends.
 func Port(t testing.TB) int {
 	t.Helper()
 	port, err := takePort()
@@ -48,7 +48,7 @@ func takePort() (int, error) {
 		}
 		port := ports.free[0]
 		ports.free = ports.free[1:]
-		if listens(port) && listens(port+busOffset) { // else it is some stranger's
+		if isPortFree(port) && isPortFree(port+busOffset) { // otherwise another program uses it
 			return port, nil
 		}
 	}
@@ -77,7 +77,7 @@ func claimBlock() error {
 	return errors.New("redistest: no free ports")
 }
 
-func listens(port int) bool {
+func isPortFree(port int) bool {
 	l, err := net.Listen("tcp", loopback(port))
 	if err != nil {
 		return false

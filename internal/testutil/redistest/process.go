@@ -7,23 +7,23 @@ import (
 	"time"
 )
 
-// process is one run of a server, from its start to its end.
+// process is one run of a server.
 type process struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed when it has ended and was reaped
 }
 
-// spawn starts cmd so that it cannot outlive this process, in one of the ways of reap_*.go.
+// spawn starts cmd so that it cannot outlive this process; see reap_*.go.
 //
-// The goroutine keeps its thread until the child has ended, because Linux takes the end of the thread that forked for
-// the end of the parent.
+// The goroutine stays on its thread until the child exits, because Linux treats the exit of the
+// forking thread as the death of the parent.
 func spawn(cmd *exec.Cmd) (*process, error) {
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	started := make(chan error)
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
-		release, err := startTied(cmd)
+		release, err := startBoundToParent(cmd)
 		started <- err
 		if err != nil {
 			return
@@ -44,18 +44,18 @@ func (p *process) ended() bool {
 	}
 }
 
-// kill ends the process at once, also when it is stopped.
+// kill ends the process at once, even if it is paused.
 func (p *process) kill() {
 	_ = p.cmd.Process.Kill()
 	<-p.done
 }
 
-// end asks the process to leave, and insists after a while.
-func (p *process) end(patience time.Duration) {
+// end sends SIGTERM, and kills the process after the grace period.
+func (p *process) end(grace time.Duration) {
 	_ = p.cmd.Process.Signal(terminate)
 	select {
 	case <-p.done:
-	case <-time.After(patience):
+	case <-time.After(grace):
 		p.kill()
 	}
 }

@@ -10,17 +10,17 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// Proxy stands between clients and a server, in this process, and harms what passes.
+// Proxy is an in-process TCP proxy that injects faults between clients and a server.
 type Proxy struct {
 	t              testing.TB
 	addr, upstream string
 	tlsConfig      *tls.Config // nil unless the proxy terminates TLS
 
-	mu       sync.Mutex // guards what follows
+	mu       sync.Mutex // guards the fields below
 	listener net.Listener
 	conns    map[net.Conn]bool
-	lost     [2]bool // by direction
-	late     time.Duration
+	dropped  [2]bool // by direction
+	latency  time.Duration
 	running  sync.WaitGroup
 }
 
@@ -30,7 +30,7 @@ const (
 	replies
 )
 
-// Proxy starts a proxy in front of the server. It stays when the server restarts.
+// Proxy starts a proxy in front of the server. It survives restarts of the server.
 func (s *Server) Proxy(t testing.TB) *Proxy {
 	t.Helper()
 	return startProxy(t, s.Addr(), nil)
@@ -64,10 +64,11 @@ func startProxy(t testing.TB, upstream string, tlsConfig *tls.Config) *Proxy {
 	return p
 }
 
-// Addr is where clients reach the server through the proxy.
+// Addr returns the address of the proxy.
 func (p *Proxy) Addr() string { return p.addr }
 
-// NewClient is a new client of the server through the proxy, closed at the end of the test. mod may be nil.
+// NewClient returns a client that connects through the proxy. It is closed when the test ends. mod
+// may be nil.
 func (p *Proxy) NewClient(mod func(*redis.Options)) *redis.Client {
 	opts := &redis.Options{Addr: p.Addr()}
 	if mod != nil {
@@ -78,36 +79,36 @@ func (p *Proxy) NewClient(mod func(*redis.Options)) *redis.Client {
 	return rdb
 }
 
-// Cut lets nothing through in either direction, like a network that has lost its way: connections stay open, new ones
-// open too, and nobody is told.
-func (p *Proxy) Cut() { p.lose(true, true) }
+// Cut drops all data in both directions, like a network partition. Connections stay open, and new
+// ones are accepted.
+func (p *Proxy) Cut() { p.drop(true, true) }
 
-// CutReplies lets requests through and loses the replies: the server does what it is asked, and the client never knows.
-func (p *Proxy) CutReplies() { p.lose(false, true) }
+// CutReplies drops only replies, so the server executes commands without the client knowing.
+func (p *Proxy) CutReplies() { p.drop(false, true) }
 
-func (p *Proxy) lose(direction ...bool) {
+func (p *Proxy) drop(direction ...bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for i, lost := range direction {
-		p.lost[i] = p.lost[i] || lost
+	for i, dropped := range direction {
+		p.dropped[i] = p.dropped[i] || dropped
 	}
 }
 
-// Latency makes replies late by d from now on. Zero takes that back.
+// Latency delays all further replies by d.
 func (p *Proxy) Latency(d time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.late = d
+	p.latency = d
 }
 
-// Refuse closes every connection and refuses new ones, like a server that is not there.
+// Refuse closes every connection and refuses new ones, like a server that is down.
 func (p *Proxy) Refuse() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.refuse()
+	p.refuseLocked()
 }
 
-func (p *Proxy) refuse() {
+func (p *Proxy) refuseLocked() {
 	if p.listener != nil {
 		_ = p.listener.Close()
 		p.listener = nil
@@ -118,21 +119,20 @@ func (p *Proxy) refuse() {
 	clear(p.conns)
 }
 
-// Restore takes back whatever was done. Connections that were cut are closed by it: what they lost would be missing in
-// the middle of a stream.
+// Restore removes all faults. It closes connections that were cut, because their streams have gaps.
 func (p *Proxy) Restore() {
 	p.t.Helper()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lost != [2]bool{} {
-		p.refuse()
+	if p.dropped != [2]bool{} {
+		p.refuseLocked()
 	}
-	p.lost, p.late = [2]bool{}, 0
+	p.dropped, p.latency = [2]bool{}, 0
 	if p.listener != nil {
 		return
 	}
-	// A child of this process that stands between its fork and its exec may have the old listener still.
-	err := poll(startLimit, func() (err error) {
+	// A child process between its fork and its exec may still hold the old listener.
+	err := poll(startTimeout, func() (err error) {
 		p.listener, err = net.Listen("tcp", p.addr)
 		return err
 	})
@@ -157,7 +157,7 @@ func (p *Proxy) serve(listener net.Listener) {
 	}
 }
 
-// connect joins a client to the server, until one of them closes its connection.
+// connect forwards between a client and the server until one of them closes its connection.
 func (p *Proxy) connect(listener net.Listener, client net.Conn) {
 	defer client.Close()
 	server, err := net.DialTimeout("tcp", p.upstream, time.Second)
@@ -165,20 +165,20 @@ func (p *Proxy) connect(listener net.Listener, client net.Conn) {
 		return
 	}
 	defer server.Close()
-	defer p.forget(client, server)
-	if !p.keep(listener, client, server) {
-		return // refused since it was accepted
+	defer p.untrack(client, server)
+	if !p.track(listener, client, server) {
+		return // Refuse was called after Accept
 	}
 	ended := make(chan struct{}, 2)
-	pass := func(to, from net.Conn, direction int) {
-		p.running.Go(func() { p.pass(to, from, direction); ended <- struct{}{} })
+	forward := func(to, from net.Conn, direction int) {
+		p.running.Go(func() { p.forward(to, from, direction); ended <- struct{}{} })
 	}
-	pass(server, client, requests)
-	pass(client, server, replies)
+	forward(server, client, requests)
+	forward(client, server, replies)
 	<-ended
 }
 
-func (p *Proxy) keep(listener net.Listener, conns ...net.Conn) bool {
+func (p *Proxy) track(listener net.Listener, conns ...net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, conn := range conns {
@@ -187,7 +187,7 @@ func (p *Proxy) keep(listener net.Listener, conns ...net.Conn) bool {
 	return p.listener == listener
 }
 
-func (p *Proxy) forget(conns ...net.Conn) {
+func (p *Proxy) untrack(conns ...net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, conn := range conns {
@@ -195,45 +195,46 @@ func (p *Proxy) forget(conns ...net.Conn) {
 	}
 }
 
-// piece is what was read at once, and when it may go on.
-type piece struct {
+// chunk is the data of one read, and the time at which to forward it.
+type chunk struct {
 	data []byte
 	due  time.Time
 }
 
-// pass reads on while pieces wait, so that each is late by the same time.
-func (p *Proxy) pass(to, from net.Conn, direction int) {
-	pieces := make(chan piece, 1024)
+// forward copies one direction. It keeps reading while chunks wait, so that all have the same
+// delay.
+func (p *Proxy) forward(to, from net.Conn, direction int) {
+	chunks := make(chan chunk, 1024)
 	p.running.Go(func() {
-		defer close(pieces)
+		defer close(chunks)
 		for {
 			data := make([]byte, 16<<10)
 			n, err := from.Read(data)
 			if err != nil {
 				return
 			}
-			pieces <- piece{data[:n], time.Now().Add(p.lateness(direction))}
+			chunks <- chunk{data[:n], time.Now().Add(p.delayOf(direction))}
 		}
 	})
-	for next := range pieces {
+	for next := range chunks {
 		time.Sleep(time.Until(next.due))
-		if !p.loses(direction) {
-			_, _ = to.Write(next.data) // who has gone is noticed by reading
+		if !p.drops(direction) {
+			_, _ = to.Write(next.data) // the reader notices a closed connection
 		}
 	}
 }
 
-func (p *Proxy) loses(direction int) bool {
+func (p *Proxy) drops(direction int) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lost[direction]
+	return p.dropped[direction]
 }
 
-func (p *Proxy) lateness(direction int) time.Duration {
+func (p *Proxy) delayOf(direction int) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if direction == requests {
 		return 0
 	}
-	return p.late
+	return p.latency
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// impatient clients show at once what a proxy does to them.
+// impatient configures a client that shows a fault at once.
 func impatient(o *redis.Options) {
 	o.MaxRetries = -1
 	o.DialerRetries = 1

@@ -7,9 +7,9 @@ import (
 	"strconv"
 )
 
-// startTied sets a shell beside the child that waits on a pipe from this process. The pipe closes when this process
-// ends, however it ends; then the shell kills the child.
-func startTied(cmd *exec.Cmd) (release func(), err error) {
+// startBoundToParent also starts a shell that reads a pipe from this process. The pipe closes
+// however this process ends, and the shell then kills the child.
+func startBoundToParent(cmd *exec.Cmd) (release func(), err error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func startTied(cmd *exec.Cmd) (release func(), err error) {
 		return nil, err
 	}
 	return func() {
-		// The watchdog goes before its pipe does: the child's number may belong to another process by now.
+		// Kill the watchdog before closing its pipe: the child's PID may have been reused.
 		_ = watchdog.Process.Kill()
 		_ = watchdog.Wait()
 		_ = pipe.Close()

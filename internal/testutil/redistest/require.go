@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// requireServer finds the server's binary. A test that cannot have one is skipped, or fails where a run without Redis
-// would prove nothing.
+// requireServer returns the path of the server binary. Without one it skips the test, or fails it
+// if Redis is required.
 func requireServer(t testing.TB, binary string) string {
 	t.Helper()
 	if binary == "" {
@@ -28,9 +28,9 @@ func requireServer(t testing.TB, binary string) string {
 	return ""
 }
 
-// requireFaketime finds libfaketime where the distributions put it. It is optional even when Redis is required. A server of
-// another system brings an allocator along, with which neither libfaketime alone (it hangs) nor beside libc (it crashes)
-// gets on.
+// requireFaketime returns the path of libfaketime, which is optional even if Redis is required.
+// Servers built for another system bring their own allocator, with which libfaketime hangs or
+// crashes.
 func requireFaketime(t testing.TB) string {
 	t.Helper()
 	if runtime.GOOS != "linux" {
@@ -53,13 +53,13 @@ func requireFaketime(t testing.TB) string {
 	return ""
 }
 
-// told keeps each reason to one line of output.
-var told sync.Map
+// reportedSkips limits the output to one line for each reason.
+var reportedSkips sync.Map
 
-// skip says so on standard error too: without -v, go test keeps the reason of a skip to itself.
+// skip also prints the reason to standard error, because go test hides it without -v.
 func skip(t testing.TB, reason string) {
 	t.Helper()
-	if _, again := told.LoadOrStore(reason, true); !again {
+	if _, again := reportedSkips.LoadOrStore(reason, true); !again {
 		fmt.Fprintf(os.Stderr, "SKIPPED %s and others: %s\n", t.Name(), reason)
 	}
 	t.Skip(reason)

@@ -11,38 +11,40 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// MasterName is what the sentinels call the master.
+// MasterName is the name under which the sentinels monitor the master.
 const MasterName = "mymaster"
 
-// SentinelSet is a master with replicas, watched by sentinels that replace it when it is down.
+// SentinelSet is a master with its replicas and sentinels.
 type SentinelSet struct {
 	t         testing.TB
-	data      []*Server // the first master at the front
+	data      []*Server // the initial master comes first
 	sentinels []*Server
 	current   *Server // the master as of the start or the last WaitFailover
 }
 
-// StartSentinel starts a master, its replicas and sentinels, and waits until the replicas are in step and every
-// sentinel knows all of them. The sentinels take a master for dead after a second, by a majority of them.
+// StartSentinel starts a master, its replicas and sentinels. It returns when the replicas are in
+// sync and every sentinel knows all of them. A majority of the sentinels declares a master dead
+// after one second.
 func StartSentinel(t testing.TB, replicas, sentinels int, opts ...Option) *SentinelSet {
 	t.Helper()
 	cfg := configure(t, opts).with("--repl-diskless-sync-delay", "0")
-	// Sentinels rewrite the configuration of servers: with a file it lasts over restarts, as it does in production.
+	// Sentinels reconfigure servers. With a configuration file that survives restarts, as it does in
+	// production.
 	cfg.conf = func(int, string) string { return "# the master\n" }
 	master := startAll(t, 1, cfg)[0]
 
 	cfg.conf = func(int, string) string { return fmt.Sprintf("replicaof 127.0.0.1 %d\n", master.port) }
 	followers := startAll(t, replicas, cfg)
 	for _, r := range followers {
-		mustPoll(t, fmt.Sprint(r, " to replicate"), r.replicating)
+		mustPoll(t, fmt.Sprint(r, " to replicate"), r.checkReplicating)
 	}
 
-	// The sentinels come last: they look for replicas when they start and then every ten seconds only.
+	// Start the sentinels last: they look for replicas at start-up and then only every ten seconds.
 	cfg.sentinel = true
 	cfg.conf = func(port int, dir string) string { return sentinelConf(port, dir, master.port, sentinels/2+1) }
 	set := &SentinelSet{t: t, data: append([]*Server{master}, followers...), current: master}
 	set.sentinels = startAll(t, sentinels, cfg)
-	mustPoll(t, "the sentinels to know one another", set.complete)
+	mustPoll(t, "the sentinels to discover each other", set.checkComplete)
 	return set
 }
 
@@ -58,10 +60,10 @@ sentinel parallel-syncs %[3]s 1
 `, port, dir, MasterName, master, quorum)
 }
 
-// complete is nil when every sentinel that runs knows all replicas and all other sentinels.
-func (s *SentinelSet) complete() error {
+// checkComplete returns nil if every running sentinel knows all replicas and all other sentinels.
+func (s *SentinelSet) checkComplete() error {
 	for _, sentinel := range s.sentinels {
-		if !sentinel.answers() {
+		if !sentinel.isResponsive() {
 			continue
 		}
 		m, err := s.masterAt(sentinel)
@@ -76,18 +78,17 @@ func (s *SentinelSet) complete() error {
 	return nil
 }
 
-// masterAt is what one sentinel knows of the master.
+// masterAt returns what one sentinel knows about the master.
 func (s *SentinelSet) masterAt(sentinel *Server) (map[string]string, error) {
 	rdb := redis.NewSentinelClient(&redis.Options{Addr: sentinel.Addr(), MaxRetries: -1})
 	defer func() { _ = rdb.Close() }()
 	return rdb.Master(context.Background(), MasterName).Result()
 }
 
-// Client is a new client that asks the sentinels for the master, with go-redis' own settings; closed at the end of the
-// test.
+// Client returns a failover client with go-redis' defaults. It is closed when the test ends.
 func (s *SentinelSet) Client() *redis.Client { return s.NewClient(nil) }
 
-// NewClient is Client with the settings that mod makes.
+// NewClient is like Client, with the options that mod sets.
 func (s *SentinelSet) NewClient(mod func(*redis.FailoverOptions)) *redis.Client {
 	opts := &redis.FailoverOptions{MasterName: MasterName, SentinelAddrs: addrs(s.sentinels)}
 	if mod != nil {
@@ -98,24 +99,24 @@ func (s *SentinelSet) NewClient(mod func(*redis.FailoverOptions)) *redis.Client 
 	return rdb
 }
 
-// Sentinels are all sentinels.
+// Sentinels returns all sentinels.
 func (s *SentinelSet) Sentinels() []*Server { return s.sentinels }
 
-// Nodes are all servers that hold data, the first master at the front.
+// Nodes returns the master and the replicas, the initial master first.
 func (s *SentinelSet) Nodes() []*Server { return s.data }
 
-// Master is the server that the sentinels name, alive or not.
+// Master returns the server that the sentinels name as master, even if it is dead.
 func (s *SentinelSet) Master() *Server {
 	s.t.Helper()
 	var master *Server
 	mustPoll(s.t, "the sentinels to agree on a master", func() (err error) {
-		master, err = s.agreed()
+		master, err = s.agreedMaster()
 		return err
 	})
 	return master
 }
 
-// Replicas are all data servers but the master.
+// Replicas returns all nodes except the master.
 func (s *SentinelSet) Replicas() []*Server {
 	s.t.Helper()
 	master := s.Master()
@@ -128,11 +129,11 @@ func (s *SentinelSet) Replicas() []*Server {
 	return all
 }
 
-// agreed is the master in the eyes of every sentinel that runs.
-func (s *SentinelSet) agreed() (*Server, error) {
+// agreedMaster returns the master if all running sentinels name the same one.
+func (s *SentinelSet) agreedMaster() (*Server, error) {
 	var master *Server
 	for _, sentinel := range s.sentinels {
-		if !sentinel.answers() {
+		if !sentinel.isResponsive() {
 			continue
 		}
 		m, err := s.masterAt(sentinel)
@@ -160,44 +161,44 @@ func (s *SentinelSet) byPort(port string) *Server {
 	return nil
 }
 
-// Failover makes the sentinels replace the master though nothing ails it, and returns the new one.
+// Failover makes the sentinels replace a healthy master, and returns the new one.
 func (s *SentinelSet) Failover(t testing.TB) *Server {
 	t.Helper()
 	mustPoll(t, "SENTINEL FAILOVER", func() error {
-		return s.anySentinel().ask("SENTINEL", "FAILOVER", MasterName).Err()
+		return s.anySentinel().do("SENTINEL", "FAILOVER", MasterName).Err()
 	})
 	return s.WaitFailover(t)
 }
 
 func (s *SentinelSet) anySentinel() *Server {
 	for _, sentinel := range s.sentinels {
-		if sentinel.answers() {
+		if sentinel.isResponsive() {
 			return sentinel
 		}
 	}
 	return s.sentinels[0]
 }
 
-// WaitFailover waits until the sentinels name another master than at the start, or than the last WaitFailover
-// returned, and this one knows that it is.
+// WaitFailover waits until the sentinels name a new master and that server has taken the role. New
+// means different from the initial one, or from the one that was last returned.
 func (s *SentinelSet) WaitFailover(t testing.TB) *Server {
 	t.Helper()
 	var master *Server
 	mustPoll(t, "a failover", func() (err error) {
-		if master, err = s.agreed(); err != nil {
+		if master, err = s.agreedMaster(); err != nil {
 			return err
 		}
 		if master == s.current {
 			return errors.New("no new master")
 		}
-		return master.leading()
+		return master.checkIsMaster()
 	})
 	s.current = master
 	return master
 }
 
-func (s *Server) leading() error {
-	info, err := s.ask("INFO", "replication").Text()
+func (s *Server) checkIsMaster() error {
+	info, err := s.do("INFO", "replication").Text()
 	if err == nil && !strings.Contains(info, "role:master") {
 		err = fmt.Errorf("INFO replication: %s", info)
 	}

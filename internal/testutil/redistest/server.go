@@ -15,27 +15,27 @@ import (
 type Server struct {
 	t    testing.TB
 	cfg  config
-	base string // holds the log, the clock and the data folder
+	base string // the directory of the log, the clock file and the data directory
 	port int
 
-	mu     sync.Mutex // guards what follows
+	mu     sync.Mutex // guards the fields below
 	proc   *process
 	paused bool
 }
 
-// Start starts one server without persistence and waits until it answers.
+// Start starts one server without persistence and waits until it replies.
 func Start(t testing.TB, opts ...Option) *Server {
 	t.Helper()
 	return StartN(t, 1, opts...)[0]
 }
 
-// StartN starts n servers that know nothing of one another, at the same time.
+// StartN starts n independent servers concurrently.
 func StartN(t testing.TB, n int, opts ...Option) []*Server {
 	t.Helper()
 	return startAll(t, n, configure(t, opts))
 }
 
-// startAll starts n servers of a kind, and leaves none behind when one of them fails.
+// startAll starts n servers with the same configuration. All are cleaned up even if one fails.
 func startAll(t testing.TB, n int, cfg config) []*Server {
 	t.Helper()
 	servers := make([]*Server, n)
@@ -62,7 +62,7 @@ func (s *Server) launch() (err error) {
 	return s.start()
 }
 
-// start runs the server on its port and in its folder, and waits until it answers.
+// start runs the server on its port and in its directory, and waits until it replies.
 func (s *Server) start() error {
 	cmd, err := s.command()
 	if err != nil {
@@ -85,7 +85,7 @@ func (s *Server) start() error {
 }
 
 func (s *Server) awaitReady(proc *process) error {
-	err := poll(startLimit, func() error {
+	err := poll(startTimeout, func() error {
 		if proc.ended() {
 			return nil
 		}
@@ -97,7 +97,7 @@ func (s *Server) awaitReady(proc *process) error {
 	return err
 }
 
-// cleanup runs after everything that the test has put in front of it: clients, proxies.
+// cleanup runs after that of the server's clients and proxies.
 func (s *Server) cleanup() {
 	s.kill()
 	if s.port != 0 {
@@ -111,11 +111,11 @@ func (s *Server) cleanup() {
 func (s *Server) kill() {
 	if proc := s.running(); proc != nil {
 		proc.kill()
-		sweepFaketime(proc.cmd.Process.Pid)
+		removeFaketimeFiles(proc.cmd.Process.Pid)
 	}
 }
 
-// running is the process when there is one that has not ended.
+// running returns the process, or nil if none is running.
 func (s *Server) running() *process {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,20 +125,20 @@ func (s *Server) running() *process {
 	return s.proc
 }
 
-// answers reports whether the server can be expected to.
-func (s *Server) answers() bool {
+// isResponsive reports whether the server is running and not paused.
+func (s *Server) isResponsive() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.proc != nil && !s.proc.ended() && !s.paused
 }
 
-// Pause stops the process where it stands (SIGSTOP): connections stay open and nothing is answered.
+// Pause suspends the process (SIGSTOP). Connections stay open and get no replies.
 func (s *Server) Pause() {
 	s.t.Helper()
 	s.setPaused(true)
 }
 
-// Resume lets a paused server go on (SIGCONT).
+// Resume continues a paused server (SIGCONT).
 func (s *Server) Resume() {
 	s.t.Helper()
 	s.setPaused(false)
@@ -164,7 +164,7 @@ func (s *Server) setPaused(paused bool) {
 // Kill ends the process at once (SIGKILL) and returns when it is gone.
 func (s *Server) Kill() { s.kill() }
 
-// Stop lets the process end by itself (SIGTERM), paused or not, and returns when it has.
+// Stop shuts the server down (SIGTERM), even if it is paused, and waits until it has exited.
 func (s *Server) Stop() {
 	proc := s.running()
 	if proc == nil {
@@ -172,18 +172,18 @@ func (s *Server) Stop() {
 	}
 	_ = proc.signal(resume)
 	proc.end(5 * time.Second)
-	sweepFaketime(proc.cmd.Process.Pid)
+	removeFaketimeFiles(proc.cmd.Process.Pid)
 }
 
-// Restart kills the process if it still runs and starts it again, on the same port and in the same folder. Without
-// WithPersistence its memory is lost.
+// Restart kills the process if it is running, and starts it again with the same port and directory.
+// Without [WithPersistence] it loses its data.
 func (s *Server) Restart() {
 	s.t.Helper()
 	s.kill()
 	s.mustStart()
 }
 
-// RestartEmpty is Restart after everything that the server had on disk was wiped.
+// RestartEmpty is like Restart, and deletes the server's files first.
 func (s *Server) RestartEmpty() {
 	s.t.Helper()
 	s.kill()
@@ -200,16 +200,16 @@ func (s *Server) mustStart() {
 	}
 }
 
-// Addr is where the server listens, as host:port.
+// Addr returns the server's address as host:port.
 func (s *Server) Addr() string { return loopback(s.port) }
 
-// Port stays the same over restarts.
+// Port returns the server's port, which survives restarts.
 func (s *Server) Port() int { return s.port }
 
-// Dir is the server's working folder, where its persistence lies.
+// Dir returns the server's working directory.
 func (s *Server) Dir() string { return filepath.Join(s.base, "data") }
 
-// Pid is 0 when no process runs.
+// Pid returns the process ID, or 0 if the server is not running.
 func (s *Server) Pid() int {
 	if proc := s.running(); proc != nil {
 		return proc.cmd.Process.Pid

@@ -101,7 +101,7 @@ func TestPausedServerRestartsAndStops(t *testing.T) {
 	}
 }
 
-// recorder is a test whose failure is looked at.
+// recorder is a test that records its failure.
 type recorder struct {
 	testing.TB
 	fatal string

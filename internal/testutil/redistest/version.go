@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Before tells whether the server is older than that version of Redis.
+// Before reports whether the server is older than the given Redis version.
 func (s *Server) Before(major, minor int) bool {
 	s.t.Helper()
-	info, failed := s.ask("INFO", "server").Text()
+	info, failed := s.do("INFO", "server").Text()
 	_, version, _ := strings.Cut(info, "redis_version:")
 	var x, y int
 	if _, err := fmt.Sscanf(version, "%d.%d", &x, &y); err != nil {
@@ -17,7 +17,7 @@ func (s *Server) Before(major, minor int) bool {
 	return x < major || x == major && y < minor
 }
 
-// SetUser is ACL SETUSER. Rules for channels are left out where the server knows none.
+// SetUser runs ACL SETUSER. It omits channel rules if the server does not support them.
 func (s *Server) SetUser(name string, rules ...string) {
 	s.t.Helper()
 	args, channels := []any{"ACL", "SETUSER", name}, !s.Before(6, 2)
@@ -26,7 +26,7 @@ func (s *Server) SetUser(name string, rules ...string) {
 			args = append(args, rule)
 		}
 	}
-	if err := s.ask(args...).Err(); err != nil {
+	if err := s.do(args...).Err(); err != nil {
 		s.t.Fatalf("redistest: %v: %v", s, err)
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// view is how one node of a cluster sees all of them: the lines of CLUSTER NODES.
+// view is the output of CLUSTER NODES on one node.
 type view struct {
-	nodes []seen
+	nodes []nodeInfo
 }
 
-// seen is one node in a view.
-type seen struct {
+// nodeInfo is one line of a view.
+type nodeInfo struct {
 	id, flags, masterID string
 	port                int
 	epoch               int
@@ -19,7 +19,7 @@ type seen struct {
 }
 
 func (s *Server) view() (view, error) {
-	text, err := s.ask("CLUSTER", "NODES").Text()
+	text, err := s.do("CLUSTER", "NODES").Text()
 	if err != nil {
 		return view{}, err
 	}
@@ -31,24 +31,24 @@ func (s *Server) view() (view, error) {
 }
 
 // parseNode reads: id host:port@bus,name flags master ping pong epoch link slots...
-func parseNode(f []string) seen {
+func parseNode(f []string) nodeInfo {
 	host, _, _ := strings.Cut(f[1], "@")
 	port, _ := strconv.Atoi(host[strings.LastIndex(host, ":")+1:])
 	epoch, _ := strconv.Atoi(f[6])
-	return seen{id: f[0], port: port, flags: f[2], masterID: f[3], epoch: epoch, slots: f[8:]}
+	return nodeInfo{id: f[0], port: port, flags: f[2], masterID: f[3], epoch: epoch, slots: f[8:]}
 }
 
-// self is the node whose view it is. There always is one.
-func (v view) self() seen {
+// self returns the node whose view this is.
+func (v view) self() nodeInfo {
 	for _, n := range v.nodes {
 		if strings.Contains(n.flags, "myself") {
 			return n
 		}
 	}
-	return seen{}
+	return nodeInfo{}
 }
 
-// owner is the port of the node that serves slot, or 0.
+// owner returns the port of the node that serves slot, or 0.
 func (v view) owner(slot int) int {
 	for _, n := range v.nodes {
 		if n.master() && n.serves(slot) {
@@ -58,9 +58,9 @@ func (v view) owner(slot int) int {
 	return 0
 }
 
-func (n seen) master() bool { return strings.Contains(n.flags, "master") }
+func (n nodeInfo) master() bool { return strings.Contains(n.flags, "master") }
 
-func (n seen) serves(slot int) bool {
+func (n nodeInfo) serves(slot int) bool {
 	for _, r := range n.slots {
 		if strings.HasPrefix(r, "[") {
 			continue

@@ -10,12 +10,12 @@ import (
 )
 
 const (
-	pollEvery  = 10 * time.Millisecond
-	startLimit = 20 * time.Second // for one server, on a machine that is busy with other packages' tests
-	groupLimit = 60 * time.Second // for servers that have to find one another
+	pollInterval = 10 * time.Millisecond
+	startTimeout = 20 * time.Second // for one server, on a machine that is busy with other packages' tests
+	groupTimeout = 60 * time.Second // for servers that have to discover each other
 )
 
-// poll calls try until it returns nil, and its last error when limit is over.
+// poll calls try until it returns nil. After limit it returns the last error.
 func poll(limit time.Duration, try func() error) error {
 	deadline := time.Now().Add(limit)
 	for {
@@ -26,19 +26,19 @@ func poll(limit time.Duration, try func() error) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("after %v: %w", limit, err)
 		}
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 	}
 }
 
-// mustPoll is poll for what the test cannot go on without.
+// mustPoll is like poll, and fails the test on a timeout.
 func mustPoll(t testing.TB, what string, try func() error) {
 	t.Helper()
-	if err := poll(groupLimit, try); err != nil {
+	if err := poll(groupTimeout, try); err != nil {
 		t.Fatalf("redistest: %s: %v", what, err)
 	}
 }
 
-// ping asks for one PONG on a connection of its own. A server that wants a password is up as well.
+// ping sends PING on a new connection. NOAUTH also shows that the server is up.
 func ping(addr string) error {
 	conn, err := net.DialTimeout("tcp", addr, time.Second)
 	if err != nil {
