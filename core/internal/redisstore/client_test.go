@@ -207,3 +207,15 @@ func TestCluster_ReadOnlyClientMeetsFormerMaster(t *testing.T) {
 	must(t, errorOf(store.Extend(t.Context(), h)))
 	must(t, release(store, h))
 }
+
+// A stale connection leads to a former master that lacks the lock. That must not end the lease.
+func TestExtend_ReplicaReportsNoLoss(t *testing.T) {
+	t.Parallel()
+	replica := redistest.Start(t)
+	demote(t, replica, redistest.Start(t))
+
+	for _, store := range []driver.Backend{open(t, replica.Client()), redisstore.NewTimestamp(replica.Client())} {
+		want(t, errorOf(store.Extend(t.Context(), hold("k"))), driver.ErrInconclusive)
+		want(t, release(store, hold("k")), driver.ErrInconclusive)
+	}
+}

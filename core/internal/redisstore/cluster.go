@@ -19,6 +19,8 @@ const (
 	// lookups run side by side, started lookupDelay apart.
 	maxLookups  = 6
 	lookupDelay = 100 * time.Millisecond
+	// lookupTimeout ends a lookup on a client that has no timeouts of its own.
+	lookupTimeout = 30 * time.Second
 	// reloadInterval is the shortest time between two reloads of the slots.
 	reloadInterval = 200 * time.Millisecond
 )
@@ -27,8 +29,7 @@ var errNoSlots = fmt.Errorf("the Cluster's slots are not known yet: %w", context
 
 // cluster tracks which master serves which slot.
 type cluster struct {
-	client            *redis.ClusterClient
-	readsFromReplicas bool
+	client *redis.ClusterClient
 
 	loaded atomic.Bool // the client knows the slots, so MasterForKey does not block
 	// nodes maps each *redis.Client that was a master to its *node. Entries of servers that are gone
@@ -46,10 +47,6 @@ type slotLookup struct {
 	done         chan struct{}
 	currentUntil time.Time // until when no other lookup is started
 	err          error
-}
-
-func newCluster(client *redis.ClusterClient) *cluster {
-	return &cluster{client: client, readsFromReplicas: client.Options().ReadOnly}
 }
 
 // master returns the node that serves the lock. The slots must be loaded.
@@ -160,8 +157,11 @@ func (c *cluster) reload() *slotLookup {
 // lookUpSlots makes the client fetch the slots. It returns with the first lookup that does, and
 // leaves the others behind.
 func (c *cluster) lookUpSlots() error {
-	ctx, cancel := context.WithTimeout(context.Background(), driver.TripLimit)
-	defer cancel()
+	// The lookups outlive this call. go-redis 9.24 runs only one at a time, and if that was cancelled
+	// after waiting for a hung node, it would not go on to the next node.
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	context.AfterFunc(ctx, cancel)
+	giveUp := time.After(driver.TripLimit)
 	done := make(chan error, maxLookups+1)
 
 	// The client may know the slots from the service's own commands. An error shows nothing, because
@@ -182,7 +182,7 @@ func (c *cluster) lookUpSlots() error {
 		select {
 		case err := <-done:
 			return err
-		case <-ctx.Done():
+		case <-giveUp:
 			return errNoSlots
 		case <-time.After(lookupDelay):
 		}

@@ -328,6 +328,12 @@ func TestCluster_DeadMasterIsDialedOnce(t *testing.T) {
 		})
 		defer rdb.Close()
 		_, err := open(t, rdb).Acquire(t.Context(), hold(driver.NewOwner()))
-		return err == nil && dials.Load() == 1
+
+		// go-redis 9.24 dials once for the pool of pipelines, and once for the main pool.
+		pools := int64(1)
+		if !goRedisBefore(9, 24) {
+			pools = 2
+		}
+		return err == nil && dials.Load() == pools
 	})
 }

@@ -159,3 +159,9 @@ func fillPool(t *testing.T, rdb *redis.Client, n int) {
 		must(t, conn.Ping(t.Context()).Err())
 	}
 }
+
+func goRedisBefore(major, minor int) bool {
+	var x, y int
+	fmt.Sscanf(redis.Version(), "%d.%d", &x, &y)
+	return x < major || x == major && y < minor
+}

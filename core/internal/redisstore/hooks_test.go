@@ -169,7 +169,6 @@ func TestHooks_UnsafeOnesAreRefused(t *testing.T) {
 	for reason, rdb := range map[string]redis.UniversalClient{
 		"exactly the KEYS":         hooked(server.Client(), prefixHook{prefixesScript: true}),
 		"differently in pipelines": hooked(server.Client(), prefixHook{skipsPipelines: true}),
-		"both ReadOnly":            hooked(cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadOnly = true }), prefixHook{}),
 		"on the nodes":             onNodes,
 	} {
 		h := hold("k")

@@ -136,7 +136,7 @@ type matrixServers struct {
 func (s matrixServers) test(t *testing.T, c combination) {
 	rdb, proxies := s.connect(t, c)
 	store := healthyStore{t, open(t, rdb)}
-	other := open(t, s.directClient(c))
+	other := open(t, s.directClient(t, c))
 	h := func() driver.Hold { return hold(c.String()) }
 
 	if c.setting == readOnly && !c.isClusterClient() {
@@ -156,9 +156,6 @@ func (s matrixServers) test(t *testing.T, c combination) {
 	want(t, store.retry(func() error { return errorOf(store.Acquire(t.Context(), h())) }), driver.ErrNotAcquired)
 	must(t, release(other, second))
 	third := store.mustAcquire(h())
-	if !c.sharesCounterWithOther() {
-		first.Fence -= time.Minute.Microseconds()
-	}
 	if second.Fence <= first.Fence || third.Fence <= second.Fence {
 		t.Errorf("fencing tokens %d, %d, %d do not grow", first.Fence, second.Fence, third.Fence)
 	}
@@ -167,10 +164,6 @@ func (s matrixServers) test(t *testing.T, c combination) {
 	s.testReplicas(t, c, store)
 	testOutage(t, c, store.Backend, proxies)
 }
-
-// sharesCounterWithOther reports whether the client uses the same fence counter as directClient. A
-// Cluster client of a Sentinel set has one for each slot, and a plain client has one for all.
-func (c combination) sharesCounterWithOther() bool { return c.kind != sentinelClusterClient }
 
 func (s matrixServers) testReplicas(t *testing.T, c combination, store healthyStore) {
 	h := hold(c.String() + "/replicated")
@@ -234,10 +227,19 @@ func (c combination) db() int {
 }
 
 // directClient returns the client of another process, which is next to the servers.
-func (s matrixServers) directClient(c combination) (rdb redis.UniversalClient) {
-	if c.kind == clusterClient {
+func (s matrixServers) directClient(t *testing.T, c combination) (rdb redis.UniversalClient) {
+	switch c.kind {
+	case clusterClient:
 		rdb = s.cluster.Client()
-	} else {
+	case sentinelClusterClient: // it keeps a fence counter for each slot, unlike a plain client
+		rdb = redis.NewClusterClient(&redis.ClusterOptions{
+			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+				return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: s.set.Nodes()[0].Addr()}}}}, nil
+			},
+			OnConnect: func(ctx context.Context, conn *redis.Conn) error { return conn.Select(ctx, c.db()).Err() },
+		})
+		t.Cleanup(func() { rdb.Close() })
+	default:
 		rdb = s.set.Nodes()[0].NewClient(func(o *redis.Options) { o.DB = c.db() })
 	}
 	if c.setting == prefixingHook {

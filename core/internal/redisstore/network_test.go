@@ -42,6 +42,7 @@ func TestNetwork_LostReplies(t *testing.T) {
 	must(t, release(store, acquire(t, store, hold("warm"))))
 	withLostReply := func(f func() error) {
 		t.Helper()
+		warm(t, store) // or the reply to the handshake would be the one that is lost
 		proxy.CutReplies()
 		healed := time.AfterFunc(700*time.Millisecond, proxy.Restore)
 		defer healed.Stop()
@@ -151,7 +152,11 @@ func TestNetwork_DroppedConnections(t *testing.T) {
 	forget()
 	within(t, 3*time.Second, func() {
 		for i := range 200 { // steady traffic
-			wg.Go(func() { store.Acquire(t.Context(), hold(fmt.Sprint("k", i))) })
+			wg.Go(func() {
+				h := hold(fmt.Sprint("k", i))
+				store.Acquire(t.Context(), h)
+				release(store, h)
+			})
 			time.Sleep(2 * time.Millisecond)
 		}
 		within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("next")))) })
@@ -437,7 +442,7 @@ func TestPool_ExhaustedIsNotCanceled(t *testing.T) {
 		must(t, conn.Ping(t.Context()).Err())
 		stores.Go(func() {
 			defer conn.Close()
-			_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
+			_, err := open(t, rdb).Acquire(t.Context(), waiting(hold("k"))) // pipelines may have their own pool
 			want(t, err, driver.ErrUnavailable)
 			if errors.Is(err, context.Canceled) {
 				t.Errorf("got %v, want no context.Canceled", err)

@@ -112,20 +112,10 @@ func (p *pipeline) buildCommands() []redis.Cmder {
 }
 
 func appendBatch(commands []redis.Cmder, batch []*request) []redis.Cmder {
-	first := batch[0]
-
-	var masterCheck redis.Cmder
-	if first.checkMaster {
-		// A write in the lock's slot that changes nothing. A replica redirects it.
-		masterCheck = redis.NewIntCmd(first.ctx, "DEL", first.keys.companion(neverStored))
-		commands = append(commands, masterCheck)
-	}
-
 	start := len(commands)
-	commands = first.action.appendCommands(commands, batch)
+	commands = batch[0].action.appendCommands(commands, batch)
 	for i, r := range batch {
-		r.commands, r.masterCheck = commands[start:], masterCheck
-		r.index, r.batchSize = i, len(batch)
+		r.commands, r.index, r.batchSize = commands[start:], i, len(batch)
 	}
 	return commands
 }

@@ -36,11 +36,10 @@ type request struct {
 	followUp func() []redis.Cmder
 
 	// Routing.
-	counter     string // the key of the fence counter
-	server      *node  // the key's server; nil if it is unknown
-	redirected  bool   // let the Cluster client follow a redirection
-	checkMaster bool   // verify that the server is not a replica
-	keyScope    keyScope
+	counter    string // the key of the fence counter
+	server     *node  // the key's server; nil if it is unknown
+	redirected bool   // let the Cluster client follow a redirection
+	keyScope   keyScope
 
 	// What the sends so far may have done.
 	replyLost bool // a command got no reply, so it may have been executed or may be yet
@@ -51,7 +50,6 @@ type request struct {
 	sent             *secret       // the value as it was passed to go-redis; nil if there is none
 	commands         []redis.Cmder // shared by the batch
 	followUps        []redis.Cmder
-	masterCheck      redis.Cmder
 	index, batchSize int // the request's position in its batch
 }
 

@@ -55,7 +55,7 @@ func (rt *router) init(rdb redis.UniversalClient) {
 		rt.viaClient = rt.entry.through(rdb)
 		rt.detectHooks = func(ctx context.Context, key string) hookEffect { return clientHookEffect(ctx, inner, key) }
 	case *redis.ClusterClient:
-		rt.cluster = newCluster(inner)
+		rt.cluster = &cluster{client: inner}
 		rt.entry = &node{health: newSeedHealth(inner.Options())}
 		rt.viaClient = newNode(rdb, nil)
 		rt.detectHooks = func(ctx context.Context, key string) hookEffect { return clusterHookEffect(ctx, rdb, key) }
@@ -137,8 +137,6 @@ func (rt *router) checkHooks(r *request) error {
 		return rt.hooks.err
 	case r.followUp != nil && rt.hooks.pipelinesDiffer:
 		return unsafeClient("a hook of the Redis client rewrites keys differently in pipelines, which WithReplicas and RedLock need: %s", advice)
-	case rt.cluster != nil && rt.cluster.readsFromReplicas:
-		return unsafeClient("the Cluster client has both ReadOnly and a hook that rewrites keys: %s", advice)
 	case r.replicaWait > 0 && rt.cluster != nil:
 		return unsafeClient("WithReplicas cannot send WAIT to the key's master through a hook that rewrites keys: %s", advice)
 	case r.replicaWait > 0 && rt.entry.pool == nil:
@@ -232,8 +230,8 @@ func (rt *router) followRedirect(r *request, err error) {
 		return
 	}
 
-	// The client would send WAIT to any node, and with ReadOnly it would accept a replica's reply.
-	clientCanFollow := r.followUp == nil && (!moved || !rt.cluster.readsFromReplicas)
+	// The client would send WAIT to any node.
+	clientCanFollow := r.followUp == nil
 	namesNode := moved || hasErrorPrefix(err, replyAsk)
 	if clientCanFollow && namesNode && !r.redirected {
 		r.redirected = true
@@ -261,10 +259,6 @@ func (rt *router) send(r *request) error {
 		}
 
 		switch {
-		case err == nil && r.masterCheck != nil && hasErrorPrefix(r.masterCheck.Err(), replyMoved, replyReadOnly):
-			// A replica has run the script on data that may be stale.
-			r.replyLost = r.replyLost || r.replyError() == nil
-			return r.masterCheck.Err()
 		case time.Until(r.deadline) < 2*deadlineSlack:
 			return err
 		case rt.isStaleConn(r, err):
@@ -319,7 +313,6 @@ func idleConnsOf(n *node) int {
 // route sets the routing fields of r and returns the node through which to send it.
 func (rt *router) route(r *request) (*node, error) {
 	r.counter = r.keys.counter(rt.counterPerSlot.Load())
-	r.checkMaster = false
 
 	if rt.cluster != nil {
 		if err := rt.findMaster(r); err != nil {
@@ -329,10 +322,6 @@ func (rt *router) route(r *request) (*node, error) {
 	if rt.hooks.rewritesKeys || r.redirected {
 		return rt.viaClient, nil
 	}
-
-	// With ReadOnly, go-redis lets a master that has become a replica run scripts until they write.
-	// Plain commands need no check, because they begin with a write.
-	r.checkMaster = rt.cluster != nil && rt.cluster.readsFromReplicas && r.batch != acquisitions
 	return r.server, nil
 }
 

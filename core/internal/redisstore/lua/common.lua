@@ -111,8 +111,18 @@ local function isHolder(value, state)
   return value == state.value
 end
 
+-- Fails on a replica. A former master keeps running scripts until they write, and its data may be
+-- stale, so it must not report that a hold has ended. The write changes nothing.
+local function requireMaster()
+  local reply = try('ZREM', lock, 'latchkit~none')
+  if type(reply) == 'table' and match(reply.err, 'READONLY') then
+    call('ZREM', lock, 'latchkit~none')
+  end
+end
+
 -- Returns the reply for a caller that is not a holder.
 local function lossReason(state)
+  requireMaster()
   return (not state.kind or state.kind == 'done') and 'gone' or 'taken'
 end
 

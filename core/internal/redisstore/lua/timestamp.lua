@@ -40,7 +40,11 @@ end
 local value, fence, ttl = ARGV[1], ARGV[2], tonumber(ARGV[3])
 local held, left = readHolder()
 local isDone = held and kindOf(held) == 'done'
-local lost = { (not held or isDone) and 'gone' or 'taken' }
+
+local function lost()
+  requireMaster()
+  return { (not held or isDone) and 'gone' or 'taken' }
+end
 
 local function write(holder, ms)
   if held then
@@ -67,7 +71,7 @@ end
 
 local function extend()
   if held ~= value then
-    return lost
+    return lost()
   elseif left < ttl then
     write(value, ttl)
   end
@@ -84,7 +88,7 @@ local function release()
     -- Another caller has completed the work too, and its result stays.
     done, keep = held, math.max(keep, left)
   elseif held ~= value and not mayComplete and not isRetry then
-    return lost
+    return lost()
   end
 
   if done == '' then
