@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// probeInterval is the shortest time between two probes of one server, unless it replies between.
+// probeInterval is how long the result of a probe is reused.
 const probeInterval = 100 * time.Millisecond
 
 // health decides whether a server is down.
@@ -23,15 +23,19 @@ type health struct {
 	replies atomic.Uint64 // how many pipelines have had replies
 	latency atomic.Int64  // of the latest reply, as a time.Duration
 
-	mu      sync.Mutex
-	running chan struct{} // closed when the running probe ends; nil if none is running
-	last    finishedProbe
+	mu       sync.Mutex
+	latest   *probeRun // the one started last; nil before the first
+	finished *probeRun // the most recently started one that has ended
 }
 
-type finishedProbe struct {
-	probeResult
-	ended   time.Time
-	replies uint64 // the value of health.replies when it began
+// probeRun is one probe. Its result and ended are guarded by health.mu.
+type probeRun struct {
+	started time.Time
+	replies uint64 // the value of health.replies when it started
+	done    chan struct{}
+
+	result probeResult
+	ended  time.Time // zero while it runs
 }
 
 // noteUse is called before each pipeline.
@@ -41,25 +45,23 @@ func (h *health) noteUse(now time.Time) {
 	}
 }
 
-// startProbe starts a probe, unless one is running or has just ended.
-func (h *health) startProbe() { h.probeDone() }
+// startProbe starts a probe, unless the latest one is still current.
+func (h *health) startProbe() { h.currentProbe() }
 
-// probeDone is like startProbe, and returns a channel that is closed when the probe ends. It
-// returns nil if the last result is still current.
-func (h *health) probeDone() <-chan struct{} {
+// currentProbe is like startProbe, and returns the current probe.
+func (h *health) currentProbe() *probeRun {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
 	replies := h.replies.Load()
-	isCurrent := time.Since(h.last.ended) < probeInterval && h.last.replies == replies
-	if h.running != nil || isCurrent {
-		return h.running
+	if run := h.latest; run != nil && run.isCurrentLocked(replies) {
+		return run
 	}
 
-	done := make(chan struct{})
-	h.running = done
+	run := &probeRun{started: time.Now(), replies: replies, done: make(chan struct{})}
+	h.latest = run
 	go func() {
-		defer close(done)
+		defer close(run.done)
 		result := h.probe()
 		if result.latency > 0 {
 			h.latency.Store(int64(result.latency))
@@ -67,30 +69,41 @@ func (h *health) probeDone() <-chan struct{} {
 
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.running, h.last = nil, finishedProbe{result, time.Now(), replies}
+		run.result, run.ended = result, time.Now()
+		if h.finished == nil || !run.started.Before(h.finished.started) {
+			h.finished = run
+		}
 	}()
-	return done
+	return run
+}
+
+func (run *probeRun) isCurrentLocked(replies uint64) bool {
+	isRunning := run.ended.IsZero()
+	if run.replies != replies {
+		// It can no longer show an outage, so it only limits the rate of probes.
+		return isRunning && time.Since(run.started) < probeInterval
+	}
+	return isRunning || time.Since(run.ended) < probeInterval
 }
 
 // diagnose returns the state of the server, for a request that began at since and got no reply. It
 // waits for a probe until the deadline at most.
 func (h *health) diagnose(since, deadline time.Time) probeResult {
-	if done := h.probeDone(); done != nil {
-		timer := time.NewTimer(time.Until(deadline))
-		defer timer.Stop()
-		select {
-		case <-done:
-		case <-timer.C:
-		}
+	timer := time.NewTimer(time.Until(deadline))
+	defer timer.Stop()
+	select {
+	case <-h.currentProbe().done:
+	case <-timer.C:
 	}
 
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	switch {
-	case h.last.ended.Before(since.Add(-probeInterval)):
+	switch run := h.finished; {
+	case run == nil || run.ended.Before(since.Add(-probeInterval)):
 		return probeResult{state: stateUnknown}
-	case h.last.state == stateDown && h.last.replies != h.replies.Load():
+	case run.result.state == stateDown && run.replies != h.replies.Load():
 		return probeResult{state: stateUp}
+	default:
+		return run.result
 	}
-	return h.last.probeResult
 }

@@ -114,9 +114,9 @@ end
 -- Fails on a replica. A former master keeps running scripts until they write, and its data may be
 -- stale, so it must not report that a hold has ended. The write changes nothing.
 local function requireMaster()
-  local reply = try('ZREM', lock, 'latchkit~none')
+  local reply = try('ZREM', lock, 'latchkit~absent')
   if type(reply) == 'table' and match(reply.err, 'READONLY') then
-    call('ZREM', lock, 'latchkit~none')
+    call('ZREM', lock, 'latchkit~absent')
   end
 end
 
