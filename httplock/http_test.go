@@ -172,6 +172,34 @@ func TestAbortHandlerPanicsThrough(t *testing.T) {
 	_ = lease.Release(context.Background())
 }
 
+func TestRefusalOf_FingerprintMismatch(t *testing.T) {
+	locks := locktest.New(t)
+	lease, err := locks.Acquire(t.Context(), "key:1", core.WithFingerprint("5"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = lease.Release(t.Context()) }()
+
+	for fingerprint, want := range map[string]int{"5": http.StatusConflict, "5000": http.StatusUnprocessableEntity} {
+		_, err := locks.Acquire(t.Context(), "key:1", core.WithFingerprint(fingerprint))
+		if got := httplock.RefusalOf(t.Context(), err); got.Status != want {
+			t.Errorf("fingerprint %s: %+v, want %d", fingerprint, got, want)
+		}
+	}
+}
+
+func TestRefusalOf_KeyFunctionError(t *testing.T) {
+	anonymous := errors.New("nobody is logged in")
+	user := httplock.Named("user", func(*http.Request) (string, error) { return "", anonymous })
+
+	_, err := user(httptest.NewRequest(http.MethodPost, "/", nil))
+	for _, got := range []*httplock.Refusal{httplock.RefusalOf(t.Context(), err), httplock.RefusalOfKey(t.Context(), anonymous)} {
+		if got.Status != http.StatusBadRequest || !errors.Is(got, anonymous) || strings.Contains(got.Detail, "logged in") {
+			t.Errorf("%+v, want 400", got)
+		}
+	}
+}
+
 func TestRefusalOf(t *testing.T) {
 	for err, want := range map[error]int{
 		core.ErrUnavailable: 503, core.ErrNotAcquired: 409, core.ErrInvalidKey: 400, errors.New("?"): 500,

@@ -92,7 +92,7 @@ func (r *Rejection) compareFingerprint(fingerprint string) {
 		return
 	}
 
-	// An empty fingerprint on either side matches any.
+	// A custom Locker may not set held.Mismatch. An empty fingerprint on either side matches any.
 	if fingerprint != "" && held.Fingerprint != "" && held.Fingerprint != fingerprint {
 		r.Reason, r.RetryAfter = Mismatch, 0
 		return
@@ -148,11 +148,14 @@ func classify(ctx context.Context, err error) *Rejection {
 	// With ErrInvalidOption the holder is the request itself: a reader that wants to write.
 	var held *core.NotAcquiredError
 	if errors.As(err, &held) && !errors.Is(err, core.ErrInvalidOption) {
-		reason := Busy
-		if held.Completed {
-			reason = Completed
+		switch {
+		case held.Mismatch:
+			return &Rejection{Reason: Mismatch, Err: err}
+		case held.Completed:
+			return &Rejection{Reason: Completed, RetryAfter: held.RetryAfter, Err: err}
+		default:
+			return &Rejection{Reason: Busy, RetryAfter: held.RetryAfter, Err: err}
 		}
-		return &Rejection{Reason: reason, RetryAfter: held.RetryAfter, Err: err}
 	}
 
 	var quarantine *core.QuarantineError
