@@ -14,17 +14,42 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echo5lock"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// locks stands for one with a store, such as core.New(core.Redis(rdb)).
-var locks = adaptertest.ExampleLocks()
+// locks stands in for locks on Redis, which core.New(core.Redis(rdb)) returns.
+var locks, _ = core.New(core.Local())
 
-// hold holds a key elsewhere until the returned function is called.
-func hold(key string) (release func()) { return adaptertest.ExampleHold(locks, key) }
+// hold holds a key, as another request would, until release is called.
+func hold(key string) (release func()) {
+	lease, err := locks.Acquire(context.Background(), key)
+	if err != nil {
+		panic(err)
+	}
+	return func() { _ = lease.Release(context.Background()) }
+}
 
-// send has a service answer a request and prints what a client sees.
-func send(service http.Handler, r *http.Request) { adaptertest.ExampleSend(service, r) }
+// send prints the status of the response to r, its Retry-After, and its body or problem title.
+func send(service http.Handler, r *http.Request) {
+	w := httptest.NewRecorder()
+	service.ServeHTTP(w, r)
+
+	line := fmt.Sprint(w.Code)
+	if after := w.Header().Get("Retry-After"); after != "" {
+		line += " Retry-After " + after + ":"
+	}
+	body := w.Body.String()
+	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
+		body, _, _ = strings.Cut(title, `"`)
+	}
+	fmt.Println(strings.TrimSpace(line + " " + body))
+}
+
+// newOrder returns a request that creates an order, with the client's idempotency key.
+func newOrder(key, body string) *http.Request {
+	r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(body))
+	r.Header.Set("Idempotency-Key", key)
+	return r
+}
 
 // showKey is a handler that shows the key it runs under.
 func showKey(c *echo.Context) error {
@@ -38,7 +63,7 @@ func pay(c *echo.Context) error { return c.NoContent(http.StatusCreated) }
 func ExampleByParam() {
 	e := echo.New()
 	e.POST("/orders/:order/pay", pay, echo5lock.ByParam("order", echo5lock.WithLocker(locks)))
-	release := hold("order:42") // another request of the same order, anywhere
+	release := hold("order:42") // another request for the same order, on any instance
 	send(e, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
 	send(e, httptest.NewRequest(http.MethodPost, "/orders/43/pay", nil))
 	release()
@@ -104,7 +129,7 @@ func ExampleCookie() {
 func ExampleForm() {
 	e := echo.New()
 	e.POST("/pay", showKey, echo5lock.By(echo5lock.Form("order"), echo5lock.WithLocker(locks)))
-	for _, target := range []string{"/pay", "/pay?order=43"} { // who gives two orders is not asked which one is meant
+	for _, target := range []string{"/pay", "/pay?order=43"} { // two different orders are ambiguous
 		request := httptest.NewRequest(http.MethodPost, target, strings.NewReader("order=42&amount=10"))
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		send(e, request)
@@ -158,17 +183,17 @@ func ExampleWithLocker() {
 	// Output: 201
 }
 
-// Later requests wait for their turn instead of being refused.
+// Later requests wait instead of being rejected.
 func ExampleWithAcquire() {
 	e := echo.New()
 	e.POST("/orders/:order/pay", pay, echo5lock.ByParam("order", echo5lock.WithLocker(locks),
 		echo5lock.WithAcquire(core.WithWait(5*time.Second))))
-	time.AfterFunc(10*time.Millisecond, hold("order:42")) // the holder is soon done
+	time.AfterFunc(10*time.Millisecond, hold("order:42")) // the holder finishes soon
 	send(e, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
 	// Output: 201
 }
 
-// A second submission of what has just succeeded is turned away.
+// A duplicate of a request that has just succeeded is rejected.
 func ExampleWithCooldown() {
 	e := echo.New()
 	e.POST("/orders/:order/pay", pay, echo5lock.ByParam("order", echo5lock.WithLocker(locks), echo5lock.WithCooldown(time.Minute)))
@@ -185,12 +210,12 @@ func ExampleWithReplay() {
 		orders++
 		return c.String(http.StatusCreated, fmt.Sprint("order ", orders))
 	}
-	user := func(*echo.Context) (string, error) { return "ada", nil } // who is logged in
+	user := func(*echo.Context) (string, error) { return "ada", nil } // the logged-in user
 	e := echo.New()
 	e.POST("/orders", create, echo5lock.By(echo5lock.Join(user, echo5lock.Header("Idempotency-Key")), echo5lock.WithLocker(locks), echo5lock.WithReplay(24*time.Hour)))
-	send(e, adaptertest.ExampleOrder("8e03", "2 lamps"))
-	send(e, adaptertest.ExampleOrder("8e03", "2 lamps")) // the answer was lost on the way
-	send(e, adaptertest.ExampleOrder("8e03", "3 lamps"))
+	send(e, newOrder("8e03", "2 lamps"))
+	send(e, newOrder("8e03", "2 lamps")) // a retry after a lost response
+	send(e, newOrder("8e03", "3 lamps"))
 	// Output:
 	// 201 order 1
 	// 201 order 1
@@ -201,8 +226,8 @@ func ExampleWithMaxReplay() {
 	create := func(c *echo.Context) error { return c.String(http.StatusCreated, "a secret") }
 	e := echo.New()
 	e.POST("/orders", create, echo5lock.By(echo5lock.Header("Idempotency-Key"), echo5lock.WithLocker(locks), echo5lock.WithReplay(24*time.Hour), echo5lock.WithMaxReplay(0)))
-	send(e, adaptertest.ExampleOrder("8e04", ""))
-	send(e, adaptertest.ExampleOrder("8e04", "")) // it does not run again, but its answer is not kept
+	send(e, newOrder("8e04", ""))
+	send(e, newOrder("8e04", "")) // it does not run again, but its response was not stored
 	// Output:
 	// 201 a secret
 	// 409 The request was completed
@@ -306,7 +331,7 @@ func ExampleLease() {
 		if !ok {
 			return echo.ErrInternalServerError
 		}
-		// UPDATE orders SET …, fence = $2 WHERE id = $1 AND fence < $2
+		// Call sqllock.Fence(ctx, tx, lease) before the transaction's first read.
 		return c.String(http.StatusOK, fmt.Sprintf("%s, fenced: %v", lease.Key(), lease.Fence() > 0))
 	}, echo5lock.ByParam("order", echo5lock.WithLocker(locks)))
 	send(e, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))

@@ -3,6 +3,7 @@ package ginlock_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -13,17 +14,42 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// locks stands for one with a store, such as core.New(core.Redis(rdb)).
-var locks = adaptertest.ExampleLocks()
+// locks stands in for locks on Redis, which core.New(core.Redis(rdb)) returns.
+var locks, _ = core.New(core.Local())
 
-// hold holds a key elsewhere until the returned function is called.
-func hold(key string) (release func()) { return adaptertest.ExampleHold(locks, key) }
+// hold holds a key, as another request would, until release is called.
+func hold(key string) (release func()) {
+	lease, err := locks.Acquire(context.Background(), key)
+	if err != nil {
+		panic(err)
+	}
+	return func() { _ = lease.Release(context.Background()) }
+}
 
-// send has a service answer a request and prints what a client sees.
-func send(service http.Handler, r *http.Request) { adaptertest.ExampleSend(service, r) }
+// send prints the status of the response to r, its Retry-After, and its body or problem title.
+func send(service http.Handler, r *http.Request) {
+	w := httptest.NewRecorder()
+	service.ServeHTTP(w, r)
+
+	line := fmt.Sprint(w.Code)
+	if after := w.Header().Get("Retry-After"); after != "" {
+		line += " Retry-After " + after + ":"
+	}
+	body := w.Body.String()
+	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
+		body, _, _ = strings.Cut(title, `"`)
+	}
+	fmt.Println(strings.TrimSpace(line + " " + body))
+}
+
+// newOrder returns a request that creates an order, with the client's idempotency key.
+func newOrder(key, body string) *http.Request {
+	r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(body))
+	r.Header.Set("Idempotency-Key", key)
+	return r
+}
 
 // showKey is a handler that shows the key it runs under.
 func showKey(c *gin.Context) {
@@ -37,7 +63,7 @@ func pay(c *gin.Context) { c.Status(http.StatusCreated) }
 func ExampleByParam() {
 	r := gin.New()
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks)), pay)
-	release := hold("order:42") // another request of the same order, anywhere
+	release := hold("order:42") // another request for the same order, on any instance
 	send(r, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
 	send(r, httptest.NewRequest(http.MethodPost, "/orders/43/pay", nil))
 	release()
@@ -103,7 +129,7 @@ func ExampleCookie() {
 func ExampleForm() {
 	r := gin.New()
 	r.POST("/pay", ginlock.By(ginlock.Form("order"), ginlock.WithLocker(locks)), showKey)
-	for _, target := range []string{"/pay", "/pay?order=43"} { // who gives two orders is not asked which one is meant
+	for _, target := range []string{"/pay", "/pay?order=43"} { // two different orders are ambiguous
 		request := httptest.NewRequest(http.MethodPost, target, strings.NewReader("order=42&amount=10"))
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		send(r, request)
@@ -157,17 +183,17 @@ func ExampleWithLocker() {
 	// Output: 201
 }
 
-// Later requests wait for their turn instead of being refused.
+// Later requests wait instead of being rejected.
 func ExampleWithAcquire() {
 	r := gin.New()
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks),
 		ginlock.WithAcquire(core.WithWait(5*time.Second))), pay)
-	time.AfterFunc(10*time.Millisecond, hold("order:42")) // the holder is soon done
+	time.AfterFunc(10*time.Millisecond, hold("order:42")) // the holder finishes soon
 	send(r, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
 	// Output: 201
 }
 
-// A second submission of what has just succeeded is turned away.
+// A duplicate of a request that has just succeeded is rejected.
 func ExampleWithCooldown() {
 	r := gin.New()
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks), ginlock.WithCooldown(time.Minute)), pay)
@@ -181,12 +207,12 @@ func ExampleWithCooldown() {
 func ExampleWithReplay() {
 	orders := 0
 	create := func(c *gin.Context) { orders++; c.String(http.StatusCreated, "order %d", orders) }
-	user := func(*gin.Context) (string, error) { return "ada", nil } // who is logged in
+	user := func(*gin.Context) (string, error) { return "ada", nil } // the logged-in user
 	r := gin.New()
 	r.POST("/orders", ginlock.By(ginlock.Join(user, ginlock.Header("Idempotency-Key")), ginlock.WithLocker(locks), ginlock.WithReplay(24*time.Hour)), create)
-	send(r, adaptertest.ExampleOrder("8e03", "2 lamps"))
-	send(r, adaptertest.ExampleOrder("8e03", "2 lamps")) // the answer was lost on the way
-	send(r, adaptertest.ExampleOrder("8e03", "3 lamps"))
+	send(r, newOrder("8e03", "2 lamps"))
+	send(r, newOrder("8e03", "2 lamps")) // a retry after a lost response
+	send(r, newOrder("8e03", "3 lamps"))
 	// Output:
 	// 201 order 1
 	// 201 order 1
@@ -197,8 +223,8 @@ func ExampleWithMaxReplay() {
 	create := func(c *gin.Context) { c.String(http.StatusCreated, "a secret") }
 	r := gin.New()
 	r.POST("/orders", ginlock.By(ginlock.Header("Idempotency-Key"), ginlock.WithLocker(locks), ginlock.WithReplay(24*time.Hour), ginlock.WithMaxReplay(0)), create)
-	send(r, adaptertest.ExampleOrder("8e04", ""))
-	send(r, adaptertest.ExampleOrder("8e04", "")) // it does not run again, but its answer is not kept
+	send(r, newOrder("8e04", ""))
+	send(r, newOrder("8e04", "")) // it does not run again, but its response was not stored
 	// Output:
 	// 201 a secret
 	// 409 The request was completed
@@ -224,7 +250,7 @@ func ExampleWithSuccess() {
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks), ginlock.WithCooldown(time.Minute),
 		ginlock.WithSuccess(func(c *gin.Context) bool {
 			status := c.Writer.Status()
-			return status == http.StatusCreated || status == http.StatusUnprocessableEntity // the order is refused for good
+			return status == http.StatusCreated || status == http.StatusUnprocessableEntity // the order is declined for good
 		})), pay)
 	send(r, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
 	send(r, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
@@ -297,7 +323,7 @@ func ExampleLease() {
 	r := gin.New()
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks)), func(c *gin.Context) {
 		if lease, ok := ginlock.Lease(c); ok {
-			// UPDATE orders SET …, fence = $2 WHERE id = $1 AND fence < $2
+			// Call sqllock.Fence(ctx, tx, lease) before the transaction's first read.
 			c.String(http.StatusOK, "%s, fenced: %v", lease.Key(), lease.Fence() > 0)
 		}
 	})

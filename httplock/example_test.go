@@ -12,17 +12,42 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// locks stands for one with a store, such as core.New(core.Redis(rdb)).
-var locks = adaptertest.ExampleLocks()
+// locks stands in for locks on Redis, which core.New(core.Redis(rdb)) returns.
+var locks, _ = core.New(core.Local())
 
-// hold holds a key elsewhere until the returned function is called.
-func hold(key string) (release func()) { return adaptertest.ExampleHold(locks, key) }
+// hold holds a key, as another request would, until release is called.
+func hold(key string) (release func()) {
+	lease, err := locks.Acquire(context.Background(), key)
+	if err != nil {
+		panic(err)
+	}
+	return func() { _ = lease.Release(context.Background()) }
+}
 
-// send has a service answer a request and prints what a client sees.
-func send(service http.Handler, r *http.Request) { adaptertest.ExampleSend(service, r) }
+// send prints the status of the response to r, its Retry-After, and its body or problem title.
+func send(service http.Handler, r *http.Request) {
+	w := httptest.NewRecorder()
+	service.ServeHTTP(w, r)
+
+	line := fmt.Sprint(w.Code)
+	if after := w.Header().Get("Retry-After"); after != "" {
+		line += " Retry-After " + after + ":"
+	}
+	body := w.Body.String()
+	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
+		body, _, _ = strings.Cut(title, `"`)
+	}
+	fmt.Println(strings.TrimSpace(line + " " + body))
+}
+
+// newOrder returns a request that creates an order, with the client's idempotency key.
+func newOrder(key, body string) *http.Request {
+	r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(body))
+	r.Header.Set("Idempotency-Key", key)
+	return r
+}
 
 // showKey is a handler that shows the key it runs under.
 var showKey = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -36,7 +61,7 @@ var pay = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Writ
 func ExampleByParam() {
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks))(pay))
-	release := hold("order:42") // another request of the same order, anywhere
+	release := hold("order:42") // another request for the same order, on any instance
 	send(mux, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
 	send(mux, httptest.NewRequest(http.MethodPost, "/orders/43/pay", nil))
 	release()
@@ -102,7 +127,7 @@ func ExampleCookie() {
 func ExampleForm() {
 	mux := http.NewServeMux()
 	mux.Handle("POST /pay", httplock.By(httplock.Form("order"), httplock.WithLocker(locks))(showKey))
-	for _, target := range []string{"/pay", "/pay?order=43"} { // who gives two orders is not asked which one is meant
+	for _, target := range []string{"/pay", "/pay?order=43"} { // two different orders are ambiguous
 		request := httptest.NewRequest(http.MethodPost, target, strings.NewReader("order=42&amount=10"))
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		send(mux, request)
@@ -156,17 +181,17 @@ func ExampleWithLocker() {
 	// Output: 201
 }
 
-// Later requests wait for their turn instead of being refused.
+// Later requests wait instead of being rejected.
 func ExampleWithAcquire() {
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks),
 		httplock.WithAcquire(core.WithWait(5*time.Second)))(pay))
-	time.AfterFunc(10*time.Millisecond, hold("order:42")) // the holder is soon done
+	time.AfterFunc(10*time.Millisecond, hold("order:42")) // the holder finishes soon
 	send(mux, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
 	// Output: 201
 }
 
-// A second submission of what has just succeeded is turned away.
+// A duplicate of a request that has just succeeded is rejected.
 func ExampleWithCooldown() {
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks), httplock.WithCooldown(time.Minute))(pay))
@@ -184,12 +209,12 @@ func ExampleWithReplay() {
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprintf(w, "order %d", orders)
 	})
-	user := func(*http.Request) (string, error) { return "ada", nil } // who is logged in
+	user := func(*http.Request) (string, error) { return "ada", nil } // the logged-in user
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders", httplock.By(httplock.Join(user, httplock.Header("Idempotency-Key")), httplock.WithLocker(locks), httplock.WithReplay(24*time.Hour))(create))
-	send(mux, adaptertest.ExampleOrder("8e03", "2 lamps"))
-	send(mux, adaptertest.ExampleOrder("8e03", "2 lamps")) // the answer was lost on the way
-	send(mux, adaptertest.ExampleOrder("8e03", "3 lamps"))
+	send(mux, newOrder("8e03", "2 lamps"))
+	send(mux, newOrder("8e03", "2 lamps")) // a retry after a lost response
+	send(mux, newOrder("8e03", "3 lamps"))
 	// Output:
 	// 201 order 1
 	// 201 order 1
@@ -203,8 +228,8 @@ func ExampleWithMaxReplay() {
 	})
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders", httplock.By(httplock.Header("Idempotency-Key"), httplock.WithLocker(locks), httplock.WithReplay(24*time.Hour), httplock.WithMaxReplay(0))(create))
-	send(mux, adaptertest.ExampleOrder("8e04", ""))
-	send(mux, adaptertest.ExampleOrder("8e04", "")) // it does not run again, but its answer is not kept
+	send(mux, newOrder("8e04", ""))
+	send(mux, newOrder("8e04", "")) // it does not run again, but its response was not stored
 	// Output:
 	// 201 a secret
 	// 409 The request was completed
@@ -229,7 +254,7 @@ func ExampleWithSuccess() {
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks), httplock.WithCooldown(time.Minute),
 		httplock.WithSuccess(func(_ *http.Request, status int) bool {
-			return status == http.StatusCreated || status == http.StatusUnprocessableEntity // the order is refused for good
+			return status == http.StatusCreated || status == http.StatusUnprocessableEntity // the order is declined for good
 		}))(pay))
 	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
 	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
@@ -306,7 +331,7 @@ func ExampleURLParam() {
 	// Output: 200 order:42
 }
 
-// A handler that locks by hand answers in the same words.
+// A handler that uses the core API can reject a request as the middleware would.
 func ExampleRefusalOf() {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		lease, err := locks.Acquire(r.Context(), "order:42")

@@ -3,8 +3,10 @@ package frameworks
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
@@ -15,11 +17,35 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// locks stands for one with a store, such as core.New(core.Redis(rdb)).
-var locks = adaptertest.ExampleLocks()
+// locks stands in for locks on Redis, which core.New(core.Redis(rdb)) returns.
+var locks, _ = core.New(core.Local())
+
+// hold holds a key, as another request would, until release is called.
+func hold(key string) (release func()) {
+	lease, err := locks.Acquire(context.Background(), key)
+	if err != nil {
+		panic(err)
+	}
+	return func() { _ = lease.Release(context.Background()) }
+}
+
+// send prints the status of the response to r, its Retry-After, and its body or problem title.
+func send(service http.Handler, r *http.Request) {
+	w := httptest.NewRecorder()
+	service.ServeHTTP(w, r)
+
+	line := fmt.Sprint(w.Code)
+	if after := w.Header().Get("Retry-After"); after != "" {
+		line += " Retry-After " + after + ":"
+	}
+	body := w.Body.String()
+	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
+		body, _, _ = strings.Cut(title, `"`)
+	}
+	fmt.Println(strings.TrimSpace(line + " " + body))
+}
 
 // pay shows the key it runs under.
 func pay(w http.ResponseWriter, r *http.Request) {
@@ -29,9 +55,9 @@ func pay(w http.ResponseWriter, r *http.Request) {
 
 // send pays orders 42 and 43 while another request has 42.
 func send(service http.Handler) {
-	defer adaptertest.ExampleHold(locks, "order:42")()
+	defer hold("order:42")()
 	for _, path := range []string{"/orders/4%32/pay", "/orders/4%2533/pay"} {
-		adaptertest.ExampleSend(service, httptest.NewRequest(http.MethodPost, path, nil))
+		send(service, httptest.NewRequest(http.MethodPost, path, nil))
 	}
 }
 
