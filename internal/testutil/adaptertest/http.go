@@ -31,6 +31,25 @@ type HTTP struct {
 	ReadsPlusAsSpace bool
 	// Ways are the usual ways of its handlers to read a value.
 	Ways []Way
+	// Buffered is set for a framework that is not built on net/http and sends a response only after
+	// its handler has returned. It neither streams nor sniffs, and an error replaces the response.
+	Buffered bool
+	// Skip gives, by the name of a case about keys, the reason why it does not apply.
+	Skip map[string]string
+}
+
+func (h HTTP) skipIfBuffered(t *testing.T) {
+	t.Helper()
+	if h.Buffered {
+		t.Skip("this framework sends a response only after the handler has returned")
+	}
+}
+
+func (h HTTP) skipIfListed(t *testing.T, name string) {
+	t.Helper()
+	if reason, ok := h.Skip[name]; ok {
+		t.Skip(reason)
+	}
 }
 
 // Level is where in the framework a middleware stands.

@@ -174,6 +174,7 @@ func handlerSeesSubmission(t *testing.T, h HTTP, proto string) {
 
 // An error does not always mean that the response was cut short.
 func errorAfterResponse(t *testing.T, h HTTP, proto string) {
+	h.skipIfBuffered(t)
 	if h.Mute {
 		t.Skip("handlers of this framework return no error")
 	}

@@ -69,7 +69,7 @@ func whatIsKept(t *testing.T, h HTTP, proto string) {
 		!maps.EqualFunc(first.header, second.header, slices.Equal) {
 		t.Errorf("first  %+v\nsecond %+v", first, second)
 	}
-	if kind := second.header.Get("Content-Type"); kind != "text/html; charset=utf-8" || second.header.Get("X-Late") != "" {
+	if kind := second.header.Get("Content-Type"); kind != "text/html; charset=utf-8" && !h.Buffered || second.header.Get("X-Late") != "" {
 		t.Errorf("headers: %v", second.header)
 	}
 }
@@ -129,6 +129,9 @@ func sameRequest(t *testing.T, h HTTP, proto string) {
 		{"a body over the cap", "/o/1", strings.Repeat("x", 1000), nil, "/o/1", strings.Repeat("x", 1001), nil, 413},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			if h.Buffered && (strings.Contains(c.target, "parsed") || slices.Contains(c.header, "Mounted-At")) {
+				t.Skip("needs an outer net/http middleware")
+			}
 			key := fmt.Sprint("key-", i)
 			first := service.do(t.Context(), http.MethodPost, c.target, withKey(key, c.header...), strings.NewReader(c.body))
 			second := service.do(t.Context(), http.MethodPost, c.target2, withKey(key, c.header2...), strings.NewReader(c.body2))
@@ -171,6 +174,7 @@ func withoutBody(t *testing.T, h HTTP, proto string) {
 
 // The work is done, so it is not done again; but nobody could read the rest of its answer.
 func brokenOff(t *testing.T, h HTTP, proto string) {
+	h.skipIfBuffered(t)
 	for i, sent := range []string{"", "half of it"} {
 		var runs atomic.Int32
 		service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
@@ -252,7 +256,7 @@ func compressedInside(t *testing.T, h HTTP, proto string) {
 	}))
 	for range 2 {
 		got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k", "Accept-Encoding", "gzip"), nil)
-		if got.status != http.StatusOK || got.header.Get("Content-Type") != "" || got.header.Get("Content-Encoding") != "gzip" {
+		if got.status != http.StatusOK || got.header.Get("Content-Type") != "" && !h.Buffered || got.header.Get("Content-Encoding") != "gzip" {
 			t.Errorf("%+v", got)
 		}
 	}

@@ -22,6 +22,7 @@ func RunKeys(t *testing.T, h HTTP) {
 func (h HTTP) tableInMemory(t *testing.T, requests []request) {
 	for _, q := range requests {
 		t.Run(q.name, func(t *testing.T) {
+			h.skipIfListed(t, q.name)
 			q.check(t, func(route Route, target string) reply {
 				r := httptest.NewRequest(http.MethodPost, target, strings.NewReader(q.body))
 				if q.header != nil {

@@ -12,6 +12,7 @@ import (
 )
 
 func serverSentEvents(t *testing.T, h HTTP, proto string) {
+	h.skipIfBuffered(t)
 	for _, options := range []Options{{}, {Cooldown: time.Minute}, {Replay: time.Minute}} {
 		options.Locker = locktest.New(t)
 		read := make(chan struct{})
@@ -51,6 +52,7 @@ func serverSentEvents(t *testing.T, h HTTP, proto string) {
 
 // upgrade has a handler take the connection over, as one for websockets does.
 func upgrade(t *testing.T, h HTTP, proto string) {
+	h.skipIfBuffered(t)
 	if proto != "HTTP/1.1" {
 		t.Skip("HTTP/2 has no Upgrade")
 	}

@@ -1,0 +1,36 @@
+// Package fiberlock locks fiber v3 handlers by a key from the request. Two requests for the same
+// order never run concurrently, on any instance that shares the backend.
+//
+//	app.Post("/orders/:order/pay", fiberlock.ByParam("order"), pay)
+//
+// The key names the resource. It is "order:42" on every route with that parameter, so a payment
+// excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
+// Named("order", Param("id")). [WithPerRoute] locks one operation instead.
+//
+// Keys and stored responses are the same as in the other HTTP adapters, so a fiber and a gin service
+// on one Redis exclude each other and replay each other's responses.
+//
+// # Placement
+//
+// Use the middleware on a route, a group or the app, after recovery and authentication. A timeout
+// wraps the lock, not the handler:
+//
+//	app.Post("/orders/:order/pay", timeout.New(fiberlock.ByParam("order"), config), pay)
+//
+// # In the handler
+//
+// c.Context() is the context of the lease, which [Lease] returns. If the lock is lost, that context
+// ends with the cause [core.ErrLost]. Pass c.Context() on, not c, which never ends.
+//
+// The lock is released when the handler returns or panics. A function given to SendStreamWriter runs
+// on after that, and a streamed response is not stored. fasthttp does not report that a client has
+// left, so a waiting request still runs.
+//
+// # Rejections
+//
+// A rejected request gets an application/problem+json response with one of the types that package
+// [httplock] lists, unless [WithErrorHandler] responds. A handler gets 503 if it writes nothing after
+// its lease was lost or returns that error, and 422 if it returns sqllock.ErrMismatch.
+//
+// docs/fiber.md has the details.
+package fiberlock

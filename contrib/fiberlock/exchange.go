@@ -1,0 +1,138 @@
+package fiberlock
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+
+	"github.com/gofiber/fiber/v3"
+
+	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web"
+)
+
+// exchange implements [web.Exchange]. fiber keeps a response in memory until all handlers have
+// returned, so the Recorder gets it afterwards, in one piece.
+type exchange struct {
+	*middleware
+	c       fiber.Ctx
+	request request
+	writer  headerSource
+	rec     *web.Recorder
+
+	err          error // the handler's, unless it was rendered
+	stillRunning bool  // the handler is using c in another goroutine
+}
+
+func newExchange(m *middleware, c fiber.Ctx, target target) *exchange {
+	x := &exchange{middleware: m, c: c}
+	x.request.init(c, target, m.MaxBody)
+
+	switch {
+	case m.Replay > 0:
+		x.request.addReplayDetails()
+
+		// fasthttp reports a default Content-Type, which has to be stored like the handler's own.
+		x.writer.header = headerOf(c.Response())
+		x.writer.header.Del(fiber.HeaderContentType)
+	case m.HasCooldown():
+		x.request.URL.Path = target.canonicalPath(c, x.request.URL.Path)
+	}
+	return x
+}
+
+func (x *exchange) Route() string { return x.request.Method + " " + x.request.target.pattern }
+
+func (x *exchange) Key() (string, error) {
+	key, err := x.request.call(x.key)
+	if err == nil && key != "" && x.Replay > 0 && x.Fingerprint == web.DefaultFingerprint {
+		err = x.request.loadWholeBody()
+	}
+	return key, err
+}
+
+func (x *exchange) FingerprintValue() (string, error) { return x.request.call(x.fingerprint) }
+
+func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
+	x.rec = rec
+	x.request.restoreStream()
+	if r != x.request.Request {
+		x.c.SetContext(r.Context())
+	}
+}
+
+func (x *exchange) Run() error {
+	x.err = x.c.Next()
+
+	// An outer timeout ends the request's context. If that is still alive, the timeout is an inner
+	// one, which has returned without its handler.
+	if x.c.IsAbandoned() && x.requestContext().Err() == nil && x.c.RequestCtx().LastTimeoutErrorResponse() != nil {
+		x.stillRunning = true
+		slog.ErrorContext(x.request.Context(),
+			"latchkit: a handler has timed out inside the lock and is still running, so its key stays locked for one more TTL",
+			"route", x.Route(), "next", "wrap the lock instead of the handler: timeout.New(lock, config), handler")
+		return web.ErrStillRunning
+	}
+
+	// After an error the app's error handler replaces whatever the handler has written.
+	if x.err == nil {
+		x.record()
+	}
+	return x.err
+}
+
+// record passes the handler's response to the Recorder.
+func (x *exchange) record() {
+	response := x.c.Response()
+	if x.c.RequestCtx().Hijacked() {
+		x.rec.Begin(http.StatusSwitchingProtocols)
+		x.rec.MarkIncomplete()
+		return
+	}
+
+	if x.Replay > 0 {
+		x.writer.header = headerOf(response)
+	}
+
+	switch {
+	case response.IsBodyStream():
+		x.rec.MarkIncomplete()
+		x.rec.Commit(response.StatusCode())
+	case hasBody(response):
+		x.rec.Begin(response.StatusCode())
+		_, _ = x.rec.Write(response.Body()) // headerSource discards it
+	case hasStatus(response):
+		x.rec.Begin(response.StatusCode())
+	}
+}
+
+func (x *exchange) Accepts(err error) (accepted, ok bool) {
+	if x.isSuccess == nil {
+		return false, false
+	}
+	return x.isSuccess(x.c, err), true
+}
+
+// Render calls the app's error handler as fiber would. It clears the error, so that fiber does not
+// render it again.
+func (x *exchange) Render(err error) {
+	if x.c.App().ErrorHandler(x.c, err) != nil {
+		_ = x.c.SendStatus(fiber.StatusInternalServerError) // always nil
+		x.rec.MarkIncomplete()
+	}
+	x.err = nil
+	x.record()
+}
+
+// Detach restores the context, unless another goroutine may be using c: the handler of an inner
+// timeout, or the middlewares outside an outer one.
+func (x *exchange) Detach() {
+	if !x.stillRunning && x.requestContext().Err() == nil {
+		x.c.SetContext(x.request.Context())
+	}
+}
+
+// hasTimedOut reports whether an outer timeout middleware has responded.
+func (x *exchange) hasTimedOut() bool { return x.c.IsAbandoned() && x.requestContext().Err() != nil }
+
+func (x *exchange) requestContext() context.Context { return admit.RequestContext(x.request.Context()) }

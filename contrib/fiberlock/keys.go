@@ -1,0 +1,95 @@
+package fiberlock
+
+import (
+	"net/http"
+	"strconv"
+	"strings"
+
+	"github.com/gofiber/fiber/v3"
+
+	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web"
+)
+
+// KeyFunc returns the lock key of a request. Requests with equal keys never run at the same time.
+// An error or an empty key results in 400, and the text of your error is not shown to the client.
+// A KeyFunc is called concurrently. Its result is copied, so it may be one of fiber's reused strings.
+//
+// The key functions of this package return "name:value", where the value is the one that the
+// handler reads. They reject a request that gives the name different values, for example one in the
+// query and another in the body, and a key longer than 4 KiB. They escape colons, backslashes and
+// braces in the value, so a client can neither reach another name nor choose a Redis Cluster slot.
+// The result of your own function is used as it is. Wrap it in [Named] to have it escaped.
+type KeyFunc func(c fiber.Ctx) (string, error)
+
+// Param returns a key function for a path parameter; "*" is the first wildcard. The value is decoded
+// exactly once, so it does not depend on how the client escaped the path. c.Params leaves that to the
+// handler unless the app has UnescapePath.
+//
+// On a group or the app it reads the parameter of the route that will handle the request. A parameter
+// that the route does not declare results in 500 and is logged.
+func Param(name string) KeyFunc { return web.Param(name, param(name)) }
+
+// Header returns a key function for a header. An Idempotency-Key may be quoted, as in the IETF
+// draft, or bare.
+func Header(name string) KeyFunc { return web.Keyed(name, header(name)) }
+
+// Query returns a key function for a query parameter. If the body is of a type that handlers bind,
+// such as a form or JSON, it is buffered too (see [WithMaxBody]) and must not give the name a
+// different value.
+func Query(name string) KeyFunc {
+	read := uncompressed(web.Query(name), isBoundType)
+	return web.Keyed(name, field("query parameter "+strconv.Quote(name), read, name))
+}
+
+// Cookie returns a key function for a cookie.
+func Cookie(name string) KeyFunc { return web.Keyed(name, cookie(name)) }
+
+// Form returns a key function for a field of a URL-encoded or multipart body. The handler can still
+// read the whole body. See [WithMaxBody].
+func Form(name string) KeyFunc {
+	read := uncompressed(web.Form(name), anyType)
+	return web.Keyed(name, field("form field "+strconv.Quote(name), read, name))
+}
+
+// JSON returns a key function for a string or number in a JSON body. The path lists member names
+// and array indexes, separated by dots: "order.id" or "events.0.id". Names match in any letter case,
+// as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
+// handler can still read the whole body. See [WithMaxBody].
+func JSON(path string) KeyFunc {
+	read := uncompressed(web.JSON(path), anyType)
+	lastName := path[strings.LastIndexByte(path, '.')+1:]
+	return web.Keyed(path, field("JSON field "+strconv.Quote(path), read, path, lastName))
+}
+
+// BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.
+// The handler can still read the whole body. See [WithMaxBody].
+func BodyHash() KeyFunc { return web.Keyed("body", onBody(web.BodyHash)) }
+
+// JSONHash is like [BodyHash] for a JSON body, but ignores member order, white space and string
+// escapes. Numbers are compared as they are written, so large ones are never rounded and 1.0 differs
+// from 1. A body that is not JSON results in 400.
+func JSONHash() KeyFunc { return web.Keyed("body", onBody(web.JSONHash)) }
+
+// Int treats the value of key as a decimal integer of any size, so that 042, +42 and 42 lock the same
+// key, "order:42". Any other value results in 400. Use it whenever the handler or the database
+// parses the value as a number.
+//
+// If key is your own function, it may return "042" or "order:042". Int panics if key is a [Join].
+func Int(key KeyFunc) KeyFunc { return web.Canonical(admit.Int, key) }
+
+// UUID is like [Int] for a UUID. It accepts any letter case, with or without hyphens, braces or
+// "urn:uuid:", and writes the value in lower case with hyphens.
+func UUID(key KeyFunc) KeyFunc { return web.Canonical(admit.UUID, key) }
+
+// Named replaces the name of a key: Named("order", Param("id")) produces "order:42". If key is your
+// own function, its whole result is the value.
+func Named(name string, key KeyFunc) KeyFunc { return web.Named(name, key) }
+
+// Join combines several keys into one, which is unambiguous whatever the parts contain. See
+// [github.com/latchkit/latchkit/core.JoinKey].
+func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
+
+func onBody(read web.Value[*http.Request]) web.Value[fiber.Ctx] {
+	return func(c fiber.Ctx) (string, error) { return requestOf(c).readBody(read) }
+}

@@ -1,0 +1,116 @@
+package fiberlock
+
+import (
+	"time"
+
+	"github.com/gofiber/fiber/v3"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/admit"
+)
+
+// Option configures the middleware. Options panic on invalid values.
+type Option func(*middleware)
+
+// WithLocker sets the Locker. Without it, [core.Default] is looked up for each request; if that is
+// nil too, the response is 500.
+func WithLocker(l core.Locker) Option {
+	admit.RequireFunc("WithLocker", l)
+	return func(m *middleware) { m.Locker = l }
+}
+
+// WithAcquire adds options to each Acquire, such as [core.WithWait]. It panics if one is out of
+// range. An option that the Locker's backend does not support makes each request fail with 500.
+func WithAcquire(opts ...core.Option) Option {
+	admit.RequireOptions("WithAcquire", opts)
+	return func(m *middleware) { m.Acquire = append(m.Acquire, opts...) }
+}
+
+// WithCooldown rejects duplicates as completed for d, at most 31 days, after a success. After a
+// failure the next request runs at once. 0 disables it. A success is a 2xx or 303 response, or what
+// [WithSuccess] accepts. A request whose lock was lost starts no cooldown.
+//
+// The cooldown belongs to the operation, "METHOD pattern key", and the lock to the resource: after
+// a payment, an order can be cancelled but not paid again. If the pattern matches a whole subtree,
+// the path is part of the operation. The cooldown costs a second key, and so a second round trip.
+func WithCooldown(d time.Duration) Option {
+	admit.RequireDuration("WithCooldown", d)
+	return func(m *middleware) { m.Cooldown = d }
+}
+
+// WithReplay stores a successful response for keep, 5s to 31 days, and replays it to retries with
+// the header Idempotency-Replayed. A different request with the same key gets 422. After a failure
+// the next request runs. The key must name one submission of one user, such as Join(user,
+// Header("Idempotency-Key")). 0 disables it; any other value overrides [WithCooldown].
+//
+// It implies [WithDetached], so make it the outermost lock. Requests are compared by method, path,
+// query and body; see [WithFingerprint], [WithoutFingerprint] and [WithMaxBody]. docs/duplicates.md
+// says what is stored, and when a request can still run twice.
+func WithReplay(keep time.Duration) Option {
+	admit.RequireReplay(keep)
+	return func(m *middleware) { m.Replay = keep }
+}
+
+// WithMaxReplay sets the largest body that [WithReplay] stores; the default is 64 KiB. A larger
+// response is sent in full, and a retry is told that the request is completed. With 0 no response
+// is stored.
+func WithMaxReplay(n int) Option {
+	admit.RequireBytes("WithMaxReplay", int64(n), 0)
+	return func(m *middleware) { m.MaxReplay = n }
+}
+
+// WithDetached lets the handler continue after an outer middleware has cancelled c.Context();
+// fasthttp itself never does. The handler's context then ends only when the lock is lost, at
+// [core.Locks.Close] or at a deadline. Use it on the outermost lock.
+func WithDetached() Option { return func(m *middleware) { m.Detached = true } }
+
+// WithSuccess replaces the rule for what counts as a success in [WithCooldown] and [WithReplay]. fn
+// gets the handler's error; with an error the status is usually still 200. It cannot make a success
+// of an inner lock's rejection, or of a handler that wrote nothing after its context ended.
+//
+// An error that fn accepts is rendered at once by the app's ErrorHandler, so that it can be stored.
+// Outer middlewares then get nil.
+func WithSuccess(fn func(c fiber.Ctx, err error) bool) Option {
+	admit.RequireFunc("WithSuccess", fn)
+	return func(m *middleware) { m.isSuccess = fn }
+}
+
+// WithRetryAfter sets the Retry-After for a busy key or an unavailable backend; the default, and 0,
+// mean 1s. It is rounded up to seconds, and for a busy key it never exceeds the rest of the
+// holder's lease. The rest of a cooldown or of a RedLock quarantine is always reported as it is.
+func WithRetryAfter(d time.Duration) Option {
+	admit.RequireDuration("WithRetryAfter", d)
+	return func(m *middleware) { m.RetryAfter = d }
+}
+
+// WithPerRoute locks the operation instead of the resource: the key becomes "METHOD pattern key". A
+// handler that is registered for several methods is a separate operation for each.
+func WithPerRoute() Option { return func(m *middleware) { m.PerRoute = true } }
+
+// WithMaxBody sets the size limit of a body that is buffered before the lock is taken; the default
+// is 1 MiB. A larger body gets 413 if the key or the fingerprint needs it, and is otherwise left to
+// the handler. Buffered bodies share one budget; see [httplock.SetBodyBudget].
+func WithMaxBody(n int64) Option {
+	admit.RequireBytes("WithMaxBody", n, 1)
+	return func(m *middleware) { m.MaxBody = n }
+}
+
+// WithSkipper lets requests for which skip returns true pass without a lock.
+func WithSkipper(skip func(fiber.Ctx) bool) Option {
+	admit.RequireFunc("WithSkipper", skip)
+	return func(m *middleware) { m.skip = skip }
+}
+
+// WithAllowDegraded sets whether a lock that a fallback granted without the backend is accepted;
+// the default is true. With false such a request gets 503.
+func WithAllowDegraded(allow bool) Option {
+	return func(m *middleware) { m.RefuseDegraded = !allow }
+}
+
+// WithErrorHandler lets fn respond to rejected requests, or return an error for them; err is a
+// [*httplock.Refusal]. If fn returns err itself, or neither responds nor returns an error, the
+// default response is sent.
+func WithErrorHandler(fn func(c fiber.Ctx, err error) error) Option {
+	admit.RequireFunc("WithErrorHandler", fn)
+	return func(m *middleware) { m.onError = fn }
+}
