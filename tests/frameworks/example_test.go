@@ -1,4 +1,4 @@
-// Package frameworks shows httplock behind frameworks that have no adapter of their own, as docs/getting-started.md has it.
+// Package frameworks shows httplock behind frameworks that have no adapter of their own, as in docs/getting-started.md.
 package frameworks
 
 import (
@@ -31,8 +31,8 @@ func hold(key string) (release func()) {
 	return func() { _ = lease.Release(context.Background()) }
 }
 
-// send prints the status of the response to r, its Retry-After, and its body or problem title.
-func send(service http.Handler, r *http.Request) {
+// printResponse prints the status of the response to r, its Retry-After, and its body or problem title.
+func printResponse(service http.Handler, r *http.Request) {
 	w := httptest.NewRecorder()
 	service.ServeHTTP(w, r)
 
@@ -57,7 +57,7 @@ func pay(w http.ResponseWriter, r *http.Request) {
 func send(service http.Handler) {
 	defer hold("order:42")()
 	for _, path := range []string{"/orders/4%32/pay", "/orders/4%2533/pay"} {
-		send(service, httptest.NewRequest(http.MethodPost, path, nil))
+		printResponse(service, httptest.NewRequest(http.MethodPost, path, nil))
 	}
 }
 
