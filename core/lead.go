@@ -9,8 +9,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
-
-	"github.com/latchkit/latchkit/internal/plain"
 )
 
 const (
@@ -170,7 +168,7 @@ func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, firs
 		c.deniedSince = time.Now()
 		c.campaignBackoff.reset()
 		cmp.Or(c.logger, slog.Default()).WarnContext(ctx, "latchkit: leader election was denied access and retries for a minute",
-			"key", plain.Text(c.key, 100), "error", err, "next", "check the Redis credentials and ACL")
+			keyAttr(c.key), "error", err, "next", "check the Redis credentials and ACL")
 	}
 	return c.campaignBackoff.next()
 }
