@@ -15,10 +15,13 @@ LATCHKIT_DATABASES ?= postgres
 # The published modules other than the root.
 NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
 
+# The packages whose behaviour depends on the version of go-redis.
+REDIS_PACKAGES := ./core/internal/redisstore ./core/internal/redlock ./fallback
+
 # The checks share their build flags, so that each package is compiled once. Inlining and DWARF are
 # off because they are two fifths of the compiler's work, and gin's MessagePack support because it
 # takes as long to compile as go-redis. Fewer garbage collections save another sixth.
-CHECKS := ci test conformance lint vet oldest newest
+CHECKS := ci test conformance lint vet oldest oldest-redis newest
 BUILD_FLAGS := -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
 USER_FLAGS := $(shell go env GOFLAGS)
 $(CHECKS): export GOFLAGS := $(if $(findstring nomsgpack,$(USER_FLAGS)),$(USER_FLAGS),$(USER_FLAGS) $(BUILD_FLAGS))
@@ -57,9 +60,9 @@ quick: ## Run the tests without the race detector; skips those whose server is n
 	@$(HISTORY_NOTICE)
 
 .PHONY: ci
-ci: ## Run what CI runs: test with MariaDB too, conformance, newest, vet and lint
+ci: ## Run what CI runs: test with MariaDB too, conformance, oldest-redis, newest, vet and lint
 	$(MAKE) test LATCHKIT_DATABASES=postgres,mariadb
-	$(MAKE) conformance newest vet lint
+	$(MAKE) conformance oldest-redis newest vet lint
 
 .PHONY: conformance
 conformance: servers ## Run the suite of core/locktest on every backend and topology
@@ -77,21 +80,26 @@ vet: ## Run go vet on all modules, and check the formatting
 # Outside the workspace a module gets the oldest versions that its go.mod allows. Races are not
 # reported, because that go-redis has one of its own between the connections of a Cluster client.
 .PHONY: oldest oldest-build oldest-store oldest-adapters $(NESTED:%=oldest-%)
-oldest: export GORACE := report_bugs=0
+oldest oldest-redis: export GORACE := report_bugs=0
 oldest: oldest-store oldest-adapters $(NESTED:%=oldest-%) ## Test the published modules with the oldest versions of their dependencies
 oldest-build:
 	GOWORK=off go build ./...
 oldest-store: oldest-build
-	GOWORK=off go test -vet=off ./core/internal/redisstore -run '^Test(Server|Cluster|LostReplies|Hooks)'
+	GOWORK=off go test -vet=off ./core/internal/redisstore -run '^Test(Conformance_(Server|Cluster)$$|Network_LostReplies|Hooks_|WriteCount_|Client_|Check_)'
 oldest-adapters: oldest-build
 	GOWORK=off go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./internal/admit/rpc ./otellock
 $(NESTED:%=oldest-%): oldest-%: oldest-build
 	cd $* && GOWORK=off go test -vet=off ./...
 
+.PHONY: oldest-redis
+oldest-redis: servers ## Run all tests of the Redis backends with the oldest go-redis
+	GOWORK=off go test -vet=off -parallel 8 $(REDIS_PACKAGES)
+
 # These versions need Go 1.26, so they have mod files of their own instead of being in the workspace.
 .PHONY: newest
 newest: servers ## Test with the newest versions of dependencies that need a newer Go
 ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
+	GOWORK=off go test -vet=off -parallel 8 -modfile internal/tools/go-redis-newest.mod $(REDIS_PACKAGES)
 	cd contrib/connectlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/connect-newest.mod .
 else
 	@echo 'SKIPPED: make newest needs Go 1.26' >&2
@@ -102,6 +110,10 @@ test-servers: ## Test on other versions of Redis and Valkey, and through PgBounc
 	internal/tools/test-servers.sh
 	internal/tools/install-databases.sh postgres pgbouncer
 	LATCHKIT_DATABASES=pgbouncer go test -count=1 ./tests/sqllock
+
+.PHONY: test-clients
+test-clients: servers ## Test every combination of go-redis client type and options; takes about 3 minutes
+	go test ./core/internal/redisstore -run '^TestClientMatrix$$' -count=1 -timeout 15m -matrix.full
 
 .PHONY: test-ui
 test-ui: ## Test the debug page in Chromium, which it installs; screenshots go to httplock/_artifacts
