@@ -8,19 +8,19 @@ import (
 	"github.com/latchkit/latchkit/core/internal/memory"
 )
 
-// latePacket is for how long something of a call may be on its way.
+// latePacket is how long a request may stay in the network.
 const latePacket = 65 * time.Second
 
-// aftermath is for how long something may be left of a fault: a packet, a lease, a node's quarantine.
+// aftermath is how long the effects of a fault may last: a packet, a lease or a quarantine.
 func (c *config) aftermath() time.Duration { return latePacket + max(core.DefaultTTL, 6*c.ttl) }
 
-// weather has one fault after the other. Some time after the last all has to be well again.
-func (w *world) weather() {
+// injectFaults injects one fault after another, and then leaves time to check the recovery.
+func (w *world) injectFaults() {
 	w.sleep(w.some(20 * time.Second))
 	for range w.faults {
-		w.judge.fails()
+		w.checker.beginFault()
 		w.fault()
-		w.judge.troubled(w.aftermath())
+		w.checker.healthyAfter(w.aftermath())
 		w.sleep(5*time.Second + w.some(20*time.Second))
 		if w.rand.IntN(3) == 0 {
 			w.sleep(w.aftermath())
@@ -30,14 +30,14 @@ func (w *world) weather() {
 	if w.faults > 0 {
 		end += w.aftermath()
 	}
-	w.judge.ends(end)
+	w.checker.stopUsersAfter(end)
 }
 
 func (w *world) fault() {
 	s, last := w.servers[w.rand.IntN(len(w.servers))], w.some(8*time.Second)
 	what := w.rand.IntN(9)
 	if w.fallback && w.rand.IntN(2) == 0 {
-		what = 3 // it has most to do then
+		what = 3 // a hang exercises the fallback most
 	}
 	switch what {
 	case 0:
@@ -49,7 +49,7 @@ func (w *world) fault() {
 		stalls := w.rand.Float64() / 2
 		w.onLinks(s, last, func(l *link, on bool) { l.stalls = stalls * float64(btoi(on)) })
 	case 2:
-		w.note("a cable is cut")
+		w.note("the network is partitioned")
 		w.onLinks(s, last, func(l *link, on bool) { l.cut = on })
 	case 4:
 		w.note("%s refuses to write", s.name)
@@ -57,13 +57,13 @@ func (w *world) fault() {
 		w.sleep(last)
 		s.set(func() { s.refuses = false })
 	case 5:
-		w.forgets()
+		w.awaitQuarantine()
 		w.note("%s restarts empty", s.name)
 		empty := memory.New()
 		empty.Now = s.store.Now
 		w.restart(s, w.some(last), empty)
 	case 6:
-		w.forgets()
+		w.awaitQuarantine()
 		w.note("a replica takes over from %s that lags behind", s.name)
 		s.mu.Lock()
 		replica := s.store.Copy()
@@ -80,7 +80,7 @@ func (w *world) fault() {
 	case 8:
 		w.note("a process ends")
 		w.replace(func(p *process) {
-			w.judge.closes(p)
+			w.checker.onClose(p)
 			ctx, cancel := context.WithTimeout(w.ctx, w.some(time.Second))
 			defer cancel()
 			for _, locks := range p.engines {
@@ -104,9 +104,9 @@ func btoi(b bool) int {
 }
 
 func (w *world) note(format string, args ...any) {
-	w.judge.mu.Lock()
-	defer w.judge.mu.Unlock()
-	w.judge.note("", "---- "+format, args...)
+	w.checker.mu.Lock()
+	defer w.checker.mu.Unlock()
+	w.checker.note("", "---- "+format, args...)
 }
 
 func (w *world) some(d time.Duration) time.Duration {
@@ -121,7 +121,7 @@ func (w *world) sleep(d time.Duration) {
 	}
 }
 
-// onLinks changes all links to s, or all of a process, for a time.
+// onLinks changes all links to s, or all links of one process, for a while.
 func (w *world) onLinks(s *server, last time.Duration, set func(l *link, on bool)) {
 	links := s.links
 	if w.rand.IntN(2) == 0 {
@@ -137,7 +137,7 @@ func (w *world) onLinks(s *server, last time.Duration, set func(l *link, on bool
 	}
 }
 
-// restart has s come back after a time, with another memory.
+// restart stops s for a while, and restarts it with the given data.
 func (w *world) restart(s *server, last time.Duration, memory *memory.Store) {
 	s.set(func() { s.off = true })
 	w.sleep(last)
@@ -145,8 +145,9 @@ func (w *world) restart(s *server, last time.Duration, memory *memory.Store) {
 	s.set(func() { s.off = false })
 }
 
-// forgets waits until no node of a RedLock is in quarantine: if most of them forget within one, all is lost.
-func (w *world) forgets() {
+// awaitQuarantine waits until no node of a RedLock is quarantined. RedLock guarantees nothing if a
+// majority loses its data within one quarantine.
+func (w *world) awaitQuarantine() {
 	if w.redlock {
 		w.sleep(w.aftermath())
 	}
@@ -157,7 +158,7 @@ func (w *world) replace(end func(p *process)) {
 	i := w.rand.IntN(len(w.alive))
 	p := w.alive[i]
 	end(p)
-	w.judge.died(p)
+	w.checker.onDeath(p)
 	p.kill()
 	w.alive = append(w.alive[:i:i], w.alive[i+1:]...)
 	w.start(p.name)

@@ -13,17 +13,17 @@ import (
 	"github.com/latchkit/latchkit/core/internal/redlock"
 )
 
-// server keeps locks as a Redis server does: it may stop, forget, refuse, and have a clock of its own.
+// server stores locks as Redis does. It can hang, lose data, refuse writes and have a skewed clock.
 type server struct {
-	name  string
-	judge *judge
+	name    string
+	checker *checker
 
 	mu      sync.Mutex
 	store   *memory.Store
 	links   []*link
 	off     bool          // what is sent to it is lost
-	hangs   chan struct{} // closed when it goes on, and does what was sent to it; nil: it does not hang
-	refuses bool          // it carries out nothing, and says so
+	hangs   chan struct{} // closed when it resumes and runs the queued requests; nil if it runs
+	refuses bool          // it rejects every request
 
 	// As a node of a RedLock.
 	node       bool
@@ -32,8 +32,8 @@ type server struct {
 	quarantine time.Time
 }
 
-func newServer(name string, j *judge, node bool, rate float64) *server {
-	s := &server{name: name, judge: j, node: node, store: memory.New()}
+func newServer(name string, ck *checker, node bool, rate float64) *server {
+	s := &server{name: name, checker: ck, node: node, store: memory.New()}
 	began := time.Now()
 	s.store.Now = func() time.Time { return began.Add(time.Duration(float64(time.Since(began)) * rate)) }
 	return s
@@ -53,24 +53,24 @@ func (s *server) set(change func()) {
 	change()
 }
 
-// replace has another store answer from now on, which does not know all that the old one knew.
+// replace switches to a store that lacks some or all of the old one's data.
 func (s *server) replace(store *memory.Store) {
 	s.mu.Lock()
 	s.store, s.enrolled = store, false
 	s.life++
 	links := s.links
 	s.mu.Unlock()
-	if !s.node { // the others of a RedLock remember
-		s.judge.mu.Lock()
-		s.judge.truth.forgot = time.Now()
-		s.judge.mu.Unlock()
+	if !s.node { // the other nodes of a RedLock keep the data
+		s.checker.mu.Lock()
+		s.checker.truth.forgot = time.Now()
+		s.checker.mu.Unlock()
 	}
 	for _, l := range links {
 		l.reconnect()
 	}
 }
 
-// memory is what the server says of itself as a node.
+// memory returns what the server reports about itself as a RedLock node.
 func (s *server) memory() redlock.Memory {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +78,7 @@ func (s *server) memory() redlock.Memory {
 		Quarantine: max(0, time.Until(s.quarantine)), Clock: s.store.Now()}
 }
 
-// mayGrant is why a node may not.
+// mayGrant returns an error if the server is a RedLock node that must not grant locks.
 func (s *server) mayGrant() error {
 	m := s.memory()
 	switch {
@@ -92,18 +92,18 @@ func (s *server) mayGrant() error {
 	return nil
 }
 
-// link is one process's way to the server, with the client at its end: a driver.Backend. It keeps what package driver asks of one.
+// link is one process's client and network path to a server. It implements driver.Backend.
 type link struct {
 	name   string
 	server *server
-	delay  time.Duration // of a packet, about
+	delay  time.Duration // the typical latency of a packet
 
 	mu      sync.Mutex
 	rand    *rand.Rand
-	cut     bool    // nothing comes through
-	dead    bool    // and never will
-	drops   float64 // how many packets are lost
-	stalls  float64 // how many take seconds
+	cut     bool    // partitioned
+	dead    bool    // the process has died
+	drops   float64 // the fraction of packets that are lost
+	stalls  float64 // the fraction that take seconds
 	watches map[*watch]bool
 }
 
@@ -113,11 +113,11 @@ type watch struct {
 	stop func()
 }
 
-// fate is what becomes of a request and of its answer.
+// fate is what the network does to a request and its reply.
 type fate struct {
 	there, back time.Duration
 	lost, mute  bool
-	again       time.Duration // it comes a second time, so much later; 0: it does not
+	again       time.Duration // the delay of a duplicate; 0 for none
 }
 
 func (l *link) set(change func()) {
@@ -146,33 +146,33 @@ func (l *link) fate() fate {
 	return f
 }
 
-// packet is how long one takes. l.mu is locked.
+// packet returns the latency of one packet. l.mu must be held.
 func (l *link) packet() time.Duration {
 	return l.delay/2 + time.Duration(l.rand.Float64()*l.rand.Float64()*float64(2*l.delay))
 }
 
-const sendLimit = 500 * time.Millisecond // for one answer; then the same is sent again
+const sendLimit = 500 * time.Millisecond // the wait for a reply before the request is resent
 
 var (
 	errSilent  = errors.New("no reply")
 	errRefused = errors.New("refused")
 )
 
-type answer[T any] struct {
+type reply[T any] struct {
 	value T
 	err   error
 }
 
-// trip has the server do something, and does not wait longer for it than driver.TripLimit. again tells whether it was sent more than
-// once, so that an earlier one may have been carried out.
-func trip[T any](l *link, do func(*memory.Store) (T, error)) (value T, again bool, err error) {
+// roundTrip runs do on the server, and waits for at most driver.TripLimit. again reports whether the
+// request was resent, in which case an earlier copy may have been executed.
+func roundTrip[T any](l *link, do func(*memory.Store) (T, error)) (value T, again bool, err error) {
 	over := time.Now().Add(driver.TripLimit - 10*time.Millisecond)
-	answers := make(chan answer[T], 16)
+	replies := make(chan reply[T], 16)
 	for ; ; again = true {
-		go send(l, l.fate(), do, answers)
+		go send(l, l.fate(), do, replies)
 		timeout := time.NewTimer(min(sendLimit, time.Until(over)))
 		select {
-		case a := <-answers:
+		case a := <-replies:
 			timeout.Stop()
 			return a.value, again, a.err
 		case <-timeout.C:
@@ -185,7 +185,7 @@ func trip[T any](l *link, do func(*memory.Store) (T, error)) (value T, again boo
 
 func unavailable(why error) error { return errors.Join(driver.ErrUnavailable, why) }
 
-func send[T any](l *link, f fate, do func(*memory.Store) (T, error), answers chan<- answer[T]) {
+func send[T any](l *link, f fate, do func(*memory.Store) (T, error), replies chan<- reply[T]) {
 	time.Sleep(f.there)
 	if f.lost {
 		return
@@ -196,12 +196,12 @@ func send[T any](l *link, f fate, do func(*memory.Store) (T, error), answers cha
 	s.mu.Unlock()
 	if hangs != nil {
 		<-hangs
-		time.Sleep(f.back) // in what order is open
+		time.Sleep(f.back) // queued requests run in any order
 	}
 	s.mu.Lock()
 	store, off, refuses := s.store, s.off, s.refuses
 	s.mu.Unlock()
-	var a answer[T]
+	var a reply[T]
 	switch {
 	case off:
 		return
@@ -211,14 +211,14 @@ func send[T any](l *link, f fate, do func(*memory.Store) (T, error), answers cha
 		a.value, a.err = do(store)
 	}
 	if f.again > 0 {
-		go send(l, fate{there: f.again, mute: true}, do, answers)
+		go send(l, fate{there: f.again, mute: true}, do, replies)
 	}
 	if f.mute {
 		return
 	}
 	time.Sleep(f.back)
 	select {
-	case answers <- a:
+	case replies <- a:
 	default:
 	}
 }
@@ -226,11 +226,11 @@ func send[T any](l *link, f fate, do func(*memory.Store) (T, error), answers cha
 func (l *link) Name() string { return "simulated" }
 
 func (l *link) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	l.server.judge.questioned(h.Key.Name)
-	grant, _, err := trip(l, func(s *memory.Store) (driver.Grant, error) {
+	l.server.checker.onServerAttempt(h.Key.Name)
+	grant, _, err := roundTrip(l, func(s *memory.Store) (driver.Grant, error) {
 		grant, err := s.Acquire(ctx, h)
-		if l.tell(h.Key, "acquire %.4s, %v, turn %.4s: %v", h.Owner, h.Kind, h.Turn, err); err == nil {
-			l.server.judge.grants(h.Owner)
+		if l.note(h.Key, "acquire %.4s, %v, turn %.4s: %v", h.Owner, h.Kind, h.Turn, err); err == nil {
+			l.server.checker.onServerGrant(h.Owner)
 			err = l.server.mayGrant()
 		}
 		return grant, err
@@ -238,28 +238,28 @@ func (l *link) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error)
 	return grant, err
 }
 
-// tell adds what the server does to the history.
-func (l *link) tell(key driver.Key, format string, args ...any) {
-	l.server.judge.mu.Lock()
-	defer l.server.judge.mu.Unlock()
-	l.server.judge.note(key.Name, "    "+l.server.name+", "+l.name+": "+format, args...)
+// note adds an action of the server to the history.
+func (l *link) note(key driver.Key, format string, args ...any) {
+	l.server.checker.mu.Lock()
+	defer l.server.checker.mu.Unlock()
+	l.server.checker.note(key.Name, "    "+l.server.name+", "+l.name+": "+format, args...)
 }
 
 func (l *link) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	grant, _, err := trip(l, func(s *memory.Store) (driver.Grant, error) {
+	grant, _, err := roundTrip(l, func(s *memory.Store) (driver.Grant, error) {
 		grant, err := s.Extend(ctx, h)
-		l.tell(h.Key, "extend %.4s: %v", h.Owner, err)
+		l.note(h.Key, "extend %.4s: %v", h.Owner, err)
 		return grant, err
 	})
 	return grant, err
 }
 
 func (l *link) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	others, again, err := trip(l, func(s *memory.Store) (bool, error) {
+	others, again, err := roundTrip(l, func(s *memory.Store) (bool, error) {
 		others, err := s.Release(ctx, h, after)
-		l.tell(h.Key, "release %.4s, turn %.4s: %v, others %v", h.Owner, h.Turn, err, others)
+		l.note(h.Key, "release %.4s, turn %.4s: %v, others %v", h.Owner, h.Turn, err, others)
 		if err == nil && !l.server.node {
-			l.server.judge.released(h.Key.Name, h.Owner)
+			l.server.checker.onServerRelease(h.Key.Name, h.Owner)
 		}
 		return others, err
 	})
@@ -270,13 +270,13 @@ func (l *link) Release(ctx context.Context, h driver.Hold, after driver.After) (
 }
 
 func (l *link) Inspect(ctx context.Context, key driver.Key) (driver.Info, error) {
-	info, _, err := trip(l, func(s *memory.Store) (driver.Info, error) { return s.Inspect(ctx, key) })
+	info, _, err := roundTrip(l, func(s *memory.Store) (driver.Info, error) { return s.Inspect(ctx, key) })
 	return info, err
 }
 
 func (l *link) ForceRelease(ctx context.Context, key driver.Key) error {
-	_, _, err := trip(l, func(s *memory.Store) (struct{}, error) {
-		l.server.judge.forces(ctx, key.Name)
+	_, _, err := roundTrip(l, func(s *memory.Store) (struct{}, error) {
+		l.server.checker.onServerForce(ctx, key.Name)
 		return struct{}{}, s.ForceRelease(ctx, key)
 	})
 	return err
@@ -300,7 +300,7 @@ func (l *link) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 	}
 }
 
-// subscribe has the server tell w. Its messages come in order, and some may be lost.
+// subscribe delivers the server's wake-ups to w. They arrive in order, and some may be lost.
 func (l *link) subscribe(w *watch) {
 	f := l.fate()
 	time.Sleep(f.there)
@@ -308,7 +308,7 @@ func (l *link) subscribe(w *watch) {
 	store := l.server.store
 	l.server.mu.Unlock()
 	stop := store.Watch(w.key, func(turn string) {
-		l.tell(w.key, "wakes %.4s", turn)
+		l.note(w.key, "wakes %.4s", turn)
 		if f := l.fate(); !f.lost && !f.mute {
 			time.AfterFunc(l.delay, func() { w.wake(turn) })
 		}
@@ -324,7 +324,7 @@ func (l *link) subscribe(w *watch) {
 	}
 }
 
-// reconnect subscribes again, for the server has changed.
+// reconnect subscribes again after the server has changed.
 func (l *link) reconnect() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -337,13 +337,13 @@ func (l *link) Close() error { return nil }
 
 // Recall implements redlock.Node.
 func (l *link) Recall(context.Context) (redlock.Memory, error) {
-	m, _, err := trip(l, func(*memory.Store) (redlock.Memory, error) { return l.server.memory(), nil })
+	m, _, err := roundTrip(l, func(*memory.Store) (redlock.Memory, error) { return l.server.memory(), nil })
 	return m, err
 }
 
 // Enrol implements redlock.Node.
 func (l *link) Enrol(_ context.Context, seen redlock.Memory, quarantine time.Duration) error {
-	_, _, err := trip(l, func(*memory.Store) (struct{}, error) {
+	_, _, err := roundTrip(l, func(*memory.Store) (struct{}, error) {
 		if m := l.server.memory(); !m.Enrolled && m.Life == seen.Life {
 			l.server.mu.Lock()
 			l.server.enrolled, l.server.quarantine = true, time.Now().Add(quarantine)

@@ -15,15 +15,15 @@ import (
 )
 
 var (
-	only  = flag.String("sim.seed", "", "live in this world only, again and again: 7, or 7/1a for a smaller one; empty: in many")
-	from  = flag.Uint64("sim.from", 1, "the first of many; 0: any")
-	away  = flag.Bool("sim.fallback", false, "only in worlds with a fallback")
-	last  = flag.Duration("sim.for", 3*time.Second, "for how long")
-	lines = flag.Int("sim.lines", 60, "how much of its key's history is shown when something breaks")
+	only         = flag.String("sim.seed", "", "repeat only this world, such as 7, or 7/1a for a simplified one")
+	from         = flag.Uint64("sim.from", 1, "the first seed; 0 picks a random one")
+	onlyFallback = flag.Bool("sim.fallback", false, "only in worlds with a fallback")
+	last         = flag.Duration("sim.for", 3*time.Second, "for how long")
+	lines        = flag.Int("sim.lines", 60, "lines of history to show for a failure")
 )
 
 func TestSimulation(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // so that a seed decides as much as it can
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // to make a seed as reproducible as possible
 	seed, smaller, repeated := *from, uint64(0), *only != ""
 	if repeated {
 		seed, smaller = parse(t, *only)
@@ -33,17 +33,17 @@ func TestSimulation(t *testing.T) {
 	var lived time.Duration
 	var runs, granted int
 	for began := time.Now(); time.Since(began) < *last; runs++ {
-		w := live(t, seed, smaller)
-		if w.judge.broken != "" {
+		w := simulate(t, seed, smaller)
+		if w.checker.broken != "" {
 			t.Logf("seed %s breaks, after %d runs; looking for a smaller world", name(seed, smaller), runs+1)
 			w = shrink(t, w)
-			t.Fatalf("make sim SEED=%s\n%+v\n%s", name(seed, w.smaller), w.config, w.judge.broken)
+			t.Fatalf("make sim SEED=%s\n%+v\n%s", name(seed, w.smaller), w.config, w.checker.broken)
 		}
-		lived, granted = lived+w.lived, granted+w.judge.granted
+		lived, granted = lived+w.lived, granted+w.checker.granted
 		if !repeated {
 			seed++
 		}
-		for *away && !newWorld(seed, smaller).fallback {
+		for *onlyFallback && !newWorld(seed, smaller).fallback {
 			seed++
 		}
 	}
@@ -57,7 +57,7 @@ func parse(t *testing.T, name string) (seed, smaller uint64) {
 		smaller, err = strconv.ParseUint(mask, 16, 64)
 	}
 	if err != nil {
-		t.Fatalf("-sim.seed %q: allowed is a number, or a number/hexadecimal: %v", name, err)
+		t.Fatalf("-sim.seed %q: must be a number, or a number/hexadecimal: %v", name, err)
 	}
 	return seed, smaller
 }
@@ -69,15 +69,15 @@ func name(seed, smaller uint64) string {
 	return fmt.Sprintf("%d/%x", seed, smaller)
 }
 
-// endless is for how long a run of some seconds may go on: then somebody asks again and again.
+// endless is the real time after which a run counts as a livelock. A run normally takes under a second.
 const endless = 5 * time.Minute
 
-// live lives through a world.
-func live(t *testing.T, seed, smaller uint64) *world {
+// simulate runs one world.
+func simulate(t *testing.T, seed, smaller uint64) *world {
 	w := newWorld(seed, smaller)
 	watchdog := time.AfterFunc(endless, func() {
-		w.judge.mu.Lock()
-		panic(fmt.Sprintf("seed %s does not end: %+v\n%s", name(seed, smaller), w.config, w.judge.history("")))
+		w.checker.mu.Lock()
+		panic(fmt.Sprintf("seed %s does not end: %+v\n%s", name(seed, smaller), w.config, w.checker.history("")))
 	})
 	defer watchdog.Stop()
 	defer func() {
@@ -86,15 +86,15 @@ func live(t *testing.T, seed, smaller uint64) *world {
 			t.Fatalf("seed %s: %v: %+v\n%s", name(seed, smaller), p, w.config, stacks[:runtime.Stack(stacks, true)])
 		}
 	}()
-	synctest.Test(t, w.live)
+	synctest.Test(t, w.run)
 	return w
 }
 
-// shrink looks for a smaller world that breaks as well.
+// shrink looks for a smaller world that fails too.
 func shrink(t *testing.T, w *world) *world {
 	for began, i := time.Now(), 0; i < len(smallerWorlds) && time.Since(began) < 20*time.Second; i++ {
 		for range 5 {
-			if try := live(t, w.seed, w.smaller|1<<i); try.judge.broken != "" {
+			if try := simulate(t, w.seed, w.smaller|1<<i); try.checker.broken != "" {
 				w = try
 				break
 			}
@@ -103,7 +103,7 @@ func shrink(t *testing.T, w *world) *world {
 	return w
 }
 
-// smallerWorlds are the ways to make one smaller. Bits of a seed's second part tell which are taken.
+// smallerWorlds are the ways to simplify a world. The bits after a seed's slash select them.
 var smallerWorlds = []func(c *config){
 	func(c *config) { c.faults = 0 },
 	func(c *config) { c.redlock = false },
@@ -121,7 +121,7 @@ var smallerWorlds = []func(c *config){
 	func(c *config) { c.badCallbacks = 0 },
 }
 
-// config is what a seed decides at first.
+// config is the shape of a world, as chosen by its seed.
 type config struct {
 	seed, smaller uint64
 
@@ -129,8 +129,8 @@ type config struct {
 	keys, faults              int
 	redlock, fallback         bool
 	ttl, delay                time.Duration // of most leases, and of a packet
-	pause                     time.Duration // of users, at times
-	kinds, forces, bursts     float64       // how often something else is asked for than an exclusive lock
+	pause                     time.Duration // the occasional long pause of a user
+	kinds, forces, bursts     float64       // the rates of other lock modes, ForceRelease and bursts
 	long                      float64       // how often a lease is held for long
 	badCallbacks              float64       // how often the Tracer or the logger panics; 0: there is no Tracer
 }
@@ -162,7 +162,7 @@ func newConfig(r *rand.Rand, seed, smaller uint64) config {
 		c.badCallbacks = 0.05
 	}
 	if c.fallback {
-		c.engines, c.keys = 2, 1 // it has to keep them apart
+		c.engines, c.keys = 2, 1 // the fallback must make them exclude each other
 	}
 	for i, smaller := range smallerWorlds {
 		if c.smaller&(1<<i) != 0 {

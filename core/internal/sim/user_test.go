@@ -12,7 +12,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// user is a goroutine that uses locks in all ways that there are.
+// user is a goroutine that uses locks in every supported way.
 type user struct {
 	*world
 	name    string
@@ -21,8 +21,8 @@ type user struct {
 	rand    *rand.Rand
 }
 
-// ask is what is asked of Acquire.
-type ask struct {
+// request describes a call of Acquire.
+type request struct {
 	key       string
 	kind      core.Kind
 	limit     int
@@ -30,19 +30,19 @@ type ask struct {
 	ordered   bool // all callers of the key use one engine and the same options
 	wait, ttl time.Duration
 	renew     bool
-	most      time.Duration // WithMaxHold; 0: without
+	maxHold   time.Duration // WithMaxHold; 0: without
 	job       string        // WithFingerprint
-	leave     time.Duration // when the caller leaves; 0: it does not
+	leave     time.Duration // when the caller gives up; 0 for never
 }
 
-func (a ask) String() string {
+func (a request) String() string {
 	text := fmt.Sprintf("%v, TTL %v", a.kind, a.ttl)
 	for _, part := range []struct {
 		is   bool
 		text string
 	}{
 		{a.limit > 0, fmt.Sprint("limit ", a.limit)}, {a.fair, "fair"}, {!a.renew, "not renewed"}, {a.job != "", "for " + a.job},
-		{a.most > 0, fmt.Sprint("for at most ", a.most)}, {a.wait == core.Forever, "waits"},
+		{a.maxHold > 0, fmt.Sprint("for at most ", a.maxHold)}, {a.wait == core.Forever, "waits"},
 		{a.wait > 0 && a.wait < core.Forever, fmt.Sprint("waits for ", a.wait)}, {a.leave > 0, fmt.Sprint("leaves after ", a.leave)},
 	} {
 		if part.is {
@@ -52,7 +52,7 @@ func (a ask) String() string {
 	return text
 }
 
-func (a ask) options() []core.Option {
+func (a request) options() []core.Option {
 	opts := []core.Option{core.WithTTL(a.ttl), core.WithWait(a.wait), core.WithFingerprint(a.job)}
 	switch a.kind {
 	case core.Shared:
@@ -66,55 +66,55 @@ func (a ask) options() []core.Option {
 	if !a.renew {
 		opts = append(opts, core.WithoutRenewal())
 	}
-	if a.most > 0 {
-		opts = append(opts, core.WithMaxHold(a.most))
+	if a.maxHold > 0 {
+		opts = append(opts, core.WithMaxHold(a.maxHold))
 	}
 	return opts
 }
 
-// claims is what one use of locks asks for, one key after the other. It is a Locker that has the judge see all that it does.
+// claims is a Locker that reports its calls to the checker. It serves one use of one or more keys.
 type claims struct {
 	*user
-	ask
+	request
 	began time.Time
 	all   []*claim
 }
 
-func (u *user) claims(a ask) *claims { return &claims{user: u, ask: a, began: time.Now()} }
+func (u *user) claims(a request) *claims { return &claims{user: u, request: a, began: time.Now()} }
 
 // Acquire implements core.Locker.
 func (c *claims) Acquire(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
-	a := c.ask
+	a := c.request
 	if a.key = key; a.wait < core.Forever {
 		a.wait = max(0, a.wait-time.Since(c.began)) // the wait is for all keys together
 	}
 	if a.leave > 0 {
 		a.leave = max(1, a.leave-time.Since(c.began))
 	}
-	claim := c.judge.asks(c.user, a)
+	claim := c.checker.beforeAcquire(c.user, a)
 	lease, err := c.locks.Acquire(ctx, key, append(c.options(), opts...)...)
 	if err != nil {
-		c.judge.refused(claim, err)
+		c.checker.onRefused(claim, err)
 		return nil, err
 	}
-	c.judge.got(claim, lease)
+	c.checker.onAcquired(claim, lease)
 	c.all = append(c.all, claim)
 	return lease, nil
 }
 
-// release has the judge see what release does, after which nobody is to have the keys for keep.
+// release reports a release, which completes the keys for keep, to the checker.
 func (c *claims) release(keep time.Duration, release func() error) {
 	for _, claim := range c.all {
-		c.judge.leaves(claim, keep)
+		c.checker.beforeRelease(claim, keep)
 	}
 	err := release()
 	for _, claim := range c.all {
-		c.judge.left(claim, err, keep)
+		c.checker.afterRelease(claim, err, keep)
 	}
 }
 
 func (u *user) run() {
-	for u.process.ctx.Err() == nil && !u.judge.over() {
+	for u.process.ctx.Err() == nil && !u.checker.over() {
 		u.act()
 		if u.chance(0.7) {
 			u.rest(u.about(20 * time.Millisecond))
@@ -126,7 +126,7 @@ func (u *user) run() {
 
 func (u *user) chance(p float64) bool { return u.rand.Float64() < p }
 
-// about is a duration that is mostly less than d, and sometimes far more.
+// about returns a duration that is usually less than d, and sometimes far more.
 func (u *user) about(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * u.rand.ExpFloat64() * u.rand.Float64())
 }
@@ -139,7 +139,7 @@ func (u *user) rest(d time.Duration) {
 }
 
 func (u *user) act() {
-	switch a := u.ask(); {
+	switch a := u.randomRequest(); {
 	case u.chance(u.forces):
 		u.force(a.key)
 	case u.chance(0.05):
@@ -155,13 +155,13 @@ func (u *user) act() {
 	}
 }
 
-func (u *user) ask() ask {
-	a := ask{key: u.keyName(u.rand.IntN(u.keys)), ttl: u.ttl, renew: !u.chance(0.1)}
+func (u *user) randomRequest() request {
+	a := request{key: u.keyName(u.rand.IntN(u.keys)), ttl: u.ttl, renew: !u.chance(0.1)}
 	if u.chance(0.1) {
 		a.ttl = u.ttl * time.Duration(1+u.rand.IntN(5))
 	}
 	if u.chance(0.05) {
-		a.most = time.Millisecond + u.about(u.ttl)
+		a.maxHold = time.Millisecond + u.about(u.ttl)
 	}
 	if u.chance(0.05) {
 		a.job = []string{"one thing", "another"}[u.rand.IntN(2)]
@@ -196,17 +196,17 @@ func (u *user) ask() ask {
 
 func (*user) keyName(i int) string { return fmt.Sprint("key", i) }
 
-// patience returns the context of a call whose caller may leave.
-func (u *user) patience(a ask) (context.Context, context.CancelFunc) {
+// callContext returns the context for a call that its caller may abandon.
+func (u *user) callContext(a request) (context.Context, context.CancelFunc) {
 	if a.leave > 0 {
 		return context.WithTimeout(u.process.ctx, a.leave)
 	}
 	return u.process.ctx, func() {}
 }
 
-// hold takes a lease, works under it, and gives it back.
-func (u *user) hold(a ask) {
-	ctx, cancel := u.patience(a)
+// hold takes a lease, works under it and releases it.
+func (u *user) hold(a request) {
+	ctx, cancel := u.callContext(a)
 	defer cancel()
 	c := u.claims(a)
 	lease, err := c.Acquire(ctx, a.key)
@@ -262,13 +262,13 @@ func (u *user) work(c *claim) {
 func (u *user) extend(c *claim, ttl time.Duration) {
 	called, ttl := time.Now(), max(core.MinTTL, ttl)
 	if err := c.lease.Extend(u.process.ctx, ttl); err == nil {
-		u.judge.extended(c, called, ttl)
+		u.checker.onExtended(c, called, ttl)
 	}
 }
 
 // holdAll takes several keys together.
-func (u *user) holdAll(a ask) {
-	ctx, cancel := u.patience(a)
+func (u *user) holdAll(a request) {
+	ctx, cancel := u.callContext(a)
 	defer cancel()
 	c := u.claims(a)
 	leases, err := core.AcquireAll(ctx, c, []string{u.keyName(2), u.keyName(0), u.keyName(1)})
@@ -279,13 +279,13 @@ func (u *user) holdAll(a ask) {
 	u.rest(u.about(5 * time.Millisecond))
 	c.release(0, func() error {
 		leases.Release(ctx)
-		return nil // its error does not tell which
+		return nil // its error does not say which key failed
 	})
 }
 
-// burst has many come at once who do not keep each other out, nor wait.
-func (u *user) burst(a ask) {
-	a.kind, a.limit, a.fair, a.wait, a.most, a.job, a.leave = core.Shared, 0, false, 0, 0, "", 0
+// burst starts many callers at once that neither conflict nor wait.
+func (u *user) burst(a request) {
+	a.kind, a.limit, a.fair, a.wait, a.maxHold, a.job, a.leave = core.Shared, 0, false, 0, 0, "", 0
 	if !u.redlock && u.chance(0.5) {
 		a.kind, a.limit = core.Limited, 1000
 	}
@@ -306,11 +306,11 @@ func (u *user) burst(a ask) {
 // permit. The key is private to the engine, which must serve the workers in order of arrival.
 func (u *user) runWorkerPool() {
 	key := fmt.Sprintf("pool of %s%d", u.process.name, slices.Index(u.process.engines, u.locks))
-	a := ask{kind: core.Limited, limit: 2, wait: core.Forever, ttl: u.ttl, renew: true, ordered: true}
+	a := request{kind: core.Limited, limit: 2, wait: core.Forever, ttl: u.ttl, renew: true, ordered: true}
 
 	var workers sync.WaitGroup
 	for range 3 + u.rand.IntN(3) {
-		work := 2*u.judge.trip + u.about(10*time.Millisecond)
+		work := 2*u.checker.roundTrip + u.about(10*time.Millisecond)
 		workers.Go(func() {
 			for range 3 {
 				c := u.claims(a)
@@ -324,45 +324,45 @@ func (u *user) runWorkerPool() {
 	workers.Wait()
 }
 
-// force takes a key from everybody.
+// force calls ForceRelease.
 func (u *user) force(key string) {
-	u.judge.forces(u.process.ctx, key) // a fallback begins here
+	u.checker.onServerForce(u.process.ctx, key) // a fallback begins here
 	var then time.Time
 	err := u.locks.ForceRelease(context.WithValue(u.process.ctx, forcedAt{}, &then), key)
 	if err == nil {
-		u.rest(u.judge.slack()) // one that was granted just then has to ask
-		u.judge.forced(u, key, &then)
+		u.rest(u.checker.slack()) // a lease granted just then has to check with the backend
+		u.checker.afterForce(u, key, &then)
 	}
 }
 
-// once does something that is to be done once in keep.
-func (u *user) once(a ask) {
+// once calls Once, sometimes nested and sometimes failing.
+func (u *user) once(a request) {
 	const keep = 20 * time.Second
 	const helperValue = 2
-	a = ask{key: fmt.Sprint("once", u.rand.IntN(2)), ttl: core.DefaultTTL, renew: true, wait: a.wait}
+	a = request{key: fmt.Sprint("once", u.rand.IntN(2)), ttl: core.DefaultTTL, renew: true, wait: a.wait}
 	c := u.claims(a)
 	var r *run
 	value, err := core.Once(u.process.ctx, c, a.key, keep, func(ctx context.Context) (int, error) {
-		r = u.judge.runs(c.all[0])
+		r = u.checker.onOnceStart(c.all[0])
 		if u.chance(0.3) { // a helper that uses Once on the same key
 			_, _ = core.Once(ctx, u.locks, a.key, keep, func(context.Context) (int, error) { return helperValue, nil })
 		}
 		u.rest(u.about(20 * time.Millisecond))
-		r.expires = time.Now().Add(keep - keep/50) // the answer may take long to come back
+		r.expires = time.Now().Add(keep - keep/50) // the reply may be slow
 		if u.chance(0.2) {
 			return 0, errors.New("failed")
 		}
 		return 1, nil
 	})
 	if value == helperValue {
-		u.judge.report(a.key, "%s gets the value of a nested Once", u.name)
+		u.checker.fail(a.key, "%s gets the value of a nested Once", u.name)
 	}
 	kept := time.Duration(0)
 	if r != nil && err == nil {
 		kept = keep
 	}
 	if r != nil {
-		u.judge.ran(r, err)
+		u.checker.onOnceEnd(r, err)
 	}
 	c.release(kept, func() error { return nil })
 }

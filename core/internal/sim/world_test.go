@@ -16,11 +16,11 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 )
 
-// world is one run: processes with users, over one server or the nodes of a RedLock.
+// world is one run: processes with users, and one server or the nodes of a RedLock.
 type world struct {
 	config
-	rand    *rand.Rand // for what is decided one after the other
-	judge   *judge
+	rand    *rand.Rand // for decisions that are made sequentially
+	checker *checker
 	servers []*server
 	lived   time.Duration
 
@@ -30,41 +30,41 @@ type world struct {
 	all     []*process
 }
 
-// process is one with a backend of its own, and one engine or more over it.
+// process has its own backend, which one or more engines share.
 type process struct {
 	name          string
 	engines       []*core.Locks
 	links         []*link         // one to each server
 	ctx           context.Context // of what its users do
 	kill          context.CancelFunc
-	dead, closing bool // guarded by judge.mu
+	dead, closing bool // guarded by checker.mu
 }
 
 func newWorld(seed, smaller uint64) *world {
 	r := rand.New(rand.NewPCG(seed, 0))
 	w := &world{config: newConfig(r, seed, smaller), rand: r}
-	w.judge = newJudge(w.config)
+	w.checker = newChecker(w.config)
 	return w
 }
 
 func (w *world) random() *rand.Rand { return rand.New(rand.NewPCG(w.seed, w.rand.Uint64())) }
 
-func (w *world) live(*testing.T) {
+func (w *world) run(*testing.T) {
 	began := time.Now()
-	w.ctx, w.judge.stop = context.WithCancel(context.Background())
-	defer w.judge.stop()
+	w.ctx, w.checker.stop = context.WithCancel(context.Background())
+	defer w.checker.stop()
 	nodes := 1
 	if w.redlock {
 		nodes = 3 + 2*w.rand.IntN(2)
 	}
 	for i := range nodes {
-		// Clocks may differ by 1 %, see core's deadline.
-		w.servers = append(w.servers, newServer(fmt.Sprint("server", i), w.judge, w.redlock, 1+(w.rand.Float64()-0.5)*0.018))
+		// Clocks may differ by 1 %, see core's leaseDeadline.
+		w.servers = append(w.servers, newServer(fmt.Sprint("server", i), w.checker, w.redlock, 1+(w.rand.Float64()-0.5)*0.018))
 	}
 	for i := range w.processes {
 		w.start(string(rune('A' + i)))
 	}
-	w.working.Go(w.weather)
+	w.working.Go(w.injectFaults)
 
 	over := make(chan struct{})
 	go func() {
@@ -76,15 +76,15 @@ func (w *world) live(*testing.T) {
 		case <-over:
 			looking = false
 		case <-time.After(100 * time.Millisecond):
-			w.judge.look()
+			w.checker.poll()
 		}
 	}
 	w.lived = time.Since(began)
 	time.Sleep(w.aftermath() + 10*w.ttl)
-	w.leftovers()
+	w.checkLeaks()
 }
 
-// start has a new process of that name take part.
+// start adds a process with the given name.
 func (w *world) start(name string) {
 	p := &process{name: name}
 	p.ctx, p.kill = context.WithCancel(w.ctx)
@@ -99,7 +99,7 @@ func (w *world) start(name string) {
 	}
 	silent := slog.New(slog.DiscardHandler)
 	if w.fallback {
-		backend = newWitness(name, w.judge, fallback.Wrap(backend, fallback.WithLogger(silent)))
+		backend = newWitness(name, w.checker, fallback.Wrap(backend, fallback.WithLogger(silent)))
 	}
 	for range w.engines {
 		opts := []core.Option{core.WithLogger(silent), core.WithLabel("the same, so that locks are handed off")}
@@ -119,8 +119,8 @@ func (w *world) start(name string) {
 	}
 }
 
-// leftovers sees whether anything is left of all that was locked, and ends the world.
-func (w *world) leftovers() {
+// checkLeaks checks that no state is left in the engines or the servers, and ends the world.
+func (w *world) checkLeaks() {
 	synctest.Wait() // for the race detector: nobody writes any more
 	for _, p := range w.alive {
 		for _, locks := range p.engines {
@@ -136,7 +136,7 @@ func (w *world) leftovers() {
 			locks.Close(p.ctx)
 		}
 	}
-	time.Sleep(latePacket) // for what is under way
+	time.Sleep(latePacket) // for packets in flight
 	synctest.Wait()
 	for _, s := range w.servers {
 		s.store.Copy() // the same
@@ -145,9 +145,9 @@ func (w *world) leftovers() {
 }
 
 func (w *world) left(who, what string, in reflect.Value) {
-	w.judge.mu.Lock()
-	defer w.judge.mu.Unlock()
+	w.checker.mu.Lock()
+	defer w.checker.mu.Unlock()
 	if n := in.Len(); n > 0 {
-		w.judge.breaks("", "%s has %d %s left", who, n, what)
+		w.checker.failLocked("", "%s has %d %s left", who, n, what)
 	}
 }

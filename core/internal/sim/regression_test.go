@@ -15,9 +15,9 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 )
 
-// What simulation has found and a short story tells as well. The rest of it is among the mutants.
+// These are faults that the simulation found and that a short script reproduces. The others are mutants.
 
-// scene is a server and processes that do as a test tells them, 1 ms away.
+// scene is a server, 1 ms from its processes, for tests that script one fault.
 type scene struct {
 	*testing.T
 	server *server
@@ -25,9 +25,9 @@ type scene struct {
 
 func play(t *testing.T, test func(s scene)) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newJudge(config{})
-		j.stop = func() {}
-		test(scene{t, newServer("server", j, false, 1)})
+		ck := newChecker(config{})
+		ck.stop = func() {}
+		test(scene{t, newServer("server", ck, false, 1)})
 		time.Sleep(latePacket)
 	})
 }
@@ -53,7 +53,7 @@ func (s scene) take(l core.Locker, opts ...core.Option) *core.Lease {
 	return lease
 }
 
-func TestWhoWaitsBehindAHolderThatWasForcedOutIsServed(t *testing.T) {
+func TestWait_BehindAForcedHolder(t *testing.T) {
 	play(t, func(s scene) {
 		here, elsewhere := s.process("A", plain), s.process("B", plain)
 		s.take(here, core.WithTTL(3*time.Second))
@@ -80,7 +80,7 @@ func TestWhoWaitsBehindAHolderThatWasForcedOutIsServed(t *testing.T) {
 	})
 }
 
-func TestWhoWaitedWhileTheServerHungKeepsHisPlace(t *testing.T) {
+func TestFair_KeepsItsPlaceThroughAHang(t *testing.T) {
 	play(t, func(s scene) {
 		holder, first, second := s.process("A", plain), s.process("B", plain), s.process("C", plain)
 		held := s.take(holder)
@@ -104,14 +104,14 @@ func TestWhoWaitedWhileTheServerHungKeepsHisPlace(t *testing.T) {
 	})
 }
 
-func TestAServerThatRefusesIsNotAskedAgainAtOnce(t *testing.T) {
+func TestWait_BacksOffFromARefusingServer(t *testing.T) {
 	play(t, func(s scene) {
 		s.server.refuses = true
 		_, err := s.process("A", plain).Acquire(context.Background(), "order:42", core.WithWait(10*time.Second))
 		if !errors.Is(err, core.ErrUnavailable) {
 			t.Errorf("%v, want ErrUnavailable", err)
 		}
-		if asked := s.server.judge.keys["order:42"].second.asked; asked > 20 {
+		if asked := s.server.checker.keys["order:42"].second.asked; asked > 20 {
 			t.Errorf("it was asked %d times in a second", asked)
 		}
 	})
@@ -121,8 +121,8 @@ func withFallback(b core.Backend) core.Backend {
 	return fallback.Wrap(b, fallback.WithLogger(slog.New(slog.DiscardHandler)))
 }
 
-// hang has the server hang, which opens the breaker of locks, until goOn.
-func (s scene) hang(locks *core.Locks) (goOn func()) {
+// hang makes the server hang until resume is called, which opens the breaker of locks.
+func (s scene) hang(locks *core.Locks) (resume func()) {
 	s.server.set(func() { s.server.hangs = make(chan struct{}) })
 	for _, key := range []string{"1", "2", "3"} {
 		go locks.Acquire(context.Background(), key)
@@ -131,17 +131,17 @@ func (s scene) hang(locks *core.Locks) (goOn func()) {
 	return func() { s.server.set(func() { close(s.server.hangs); s.server.hangs = nil }) }
 }
 
-func TestALittleMoreTimeWhileTheServerHangsIsNotLess(t *testing.T) {
+func TestFallback_ShortExtendDoesNotShorten(t *testing.T) {
 	play(t, func(s scene) {
 		here, elsewhere := s.process("A", withFallback), s.process("B", plain)
 		lease := s.take(here)
-		goOn := s.hang(here)
+		resume := s.hang(here)
 		time.Sleep(3 * time.Second)
 		if err := lease.Extend(context.Background(), time.Second); err != nil {
 			t.Fatal(err)
 		}
 		time.Sleep(3 * time.Second)
-		goOn()
+		resume()
 		time.Sleep(10 * time.Second)
 		if other, err := elsewhere.Acquire(context.Background(), "order:42"); err == nil {
 			t.Errorf("somebody else has the key, while the first has it for %v more", lease.Remaining())
@@ -153,7 +153,7 @@ func TestALittleMoreTimeWhileTheServerHangsIsNotLess(t *testing.T) {
 	})
 }
 
-func TestWhatWasDoneWhileTheServerHungIsNotDoneAgain(t *testing.T) {
+func TestFallback_OnceDuringAHangIsNotRepeated(t *testing.T) {
 	play(t, func(s scene) {
 		locks := s.process("A", withFallback)
 		runs := 0
@@ -164,11 +164,11 @@ func TestWhatWasDoneWhileTheServerHungIsNotDoneAgain(t *testing.T) {
 			})
 			return err
 		}
-		goOn := s.hang(locks)
+		resume := s.hang(locks)
 		if err := once(); err != nil {
 			t.Error(err)
 		}
-		goOn()
+		resume()
 		for range 50 {
 			time.Sleep(100 * time.Millisecond)
 			if err := once(); err != nil && !errors.Is(err, core.ErrNotAcquired) {
@@ -181,13 +181,14 @@ func TestWhatWasDoneWhileTheServerHungIsNotDoneAgain(t *testing.T) {
 	})
 }
 
-// After a ForceRelease the fences of a RedLock are ahead of its clocks, which so do not keep ahead of what a process hands on by itself.
-func TestFencesGrowWhenWhoHasHandedOnDies(t *testing.T) {
+// After a ForceRelease, a RedLock's tokens are ahead of its clocks. The clocks then do not stay ahead of
+// the tokens that a hand-off would issue.
+func TestFence_GrowsAfterAHandOffAndACrash(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := newJudge(config{redlock: true})
+		ck := newChecker(config{redlock: true})
 		var servers []*server
 		for _, name := range []string{"1", "2", "3"} {
-			servers = append(servers, newServer(name, j, true, 1))
+			servers = append(servers, newServer(name, ck, true, 1))
 		}
 		process := func(name string) (locks *core.Locks, die func()) {
 			var links []*link
