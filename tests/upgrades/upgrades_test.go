@@ -49,6 +49,10 @@ var services = map[string]service{
 		"github.com/go-co-op/gocron/v2@v2.16.2",
 		"github.com/redis/go-redis/v9@v9.17.2",
 	}},
+	"fiber": {"contrib/fiberlock", []string{
+		"github.com/gofiber/fiber/v3@v3.5.0",
+		"github.com/redis/go-redis/v9@v9.17.2",
+	}},
 	"connect": {"contrib/connectlock", []string{
 		"connectrpc.com/connect@v1.16.2",
 		"google.golang.org/protobuf//proto@v1.36.11",
