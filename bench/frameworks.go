@@ -8,11 +8,14 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/gin-gonic/gin"
+	"github.com/gofiber/fiber/v3"
 	"github.com/labstack/echo/v4"
+	"github.com/valyala/fasthttp"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/latchkit/latchkit/contrib/connectlock"
+	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echolock"
 	"github.com/latchkit/latchkit/ginlock"
@@ -32,6 +35,7 @@ type framework struct {
 var frameworks = []framework{
 	{"gin", true, serveGin},
 	{"echo", true, serveEcho},
+	{"fiber", true, serveFiber},
 	{"net/http", true, serveNetHTTP},
 	{"gRPC", false, serveGRPC},
 	{"connect", false, serveConnect},
@@ -66,6 +70,31 @@ func serveEcho(locker core.Locker, routes int) func() {
 		e.POST(prefix+"/:order", func(c echo.Context) error { return c.NoContent(http.StatusCreated) })
 	}
 	return postOrder(e, http.StatusCreated)
+}
+
+func serveFiber(locker core.Locker, routes int) func() {
+	app := fiber.New()
+	pay := func(c fiber.Ctx) error {
+		c.Status(http.StatusCreated)
+		return nil
+	}
+	for _, prefix := range routePrefixes(routes) {
+		if locker == nil {
+			app.Post(prefix+"/:order", pay)
+		} else {
+			app.Post(prefix+"/:order", fiberlock.ByParam("order", fiberlock.WithLocker(locker)), pay)
+		}
+	}
+
+	handle, request := app.Handler(), new(fasthttp.RequestCtx)
+	request.Request.Header.SetMethod(http.MethodPost)
+	request.Request.SetRequestURI("/orders/42")
+	return func() {
+		request.Response.Reset()
+		request.ResetUserValues() // as the server does between requests
+		handle(request)
+		checkStatus(request.Response.StatusCode(), http.StatusCreated)
+	}
 }
 
 func serveNetHTTP(locker core.Locker, routes int) func() {

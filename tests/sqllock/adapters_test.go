@@ -15,8 +15,10 @@ import (
 
 	"connectrpc.com/connect"
 	"github.com/gin-gonic/gin"
+	"github.com/gofiber/fiber/v3"
 	echo4 "github.com/labstack/echo/v4"
 	echo5 "github.com/labstack/echo/v5"
+	"github.com/valyala/fasthttp"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -24,6 +26,7 @@ import (
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/latchkit/latchkit/contrib/connectlock"
+	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echo5lock"
 	"github.com/latchkit/latchkit/echolock"
@@ -89,6 +92,31 @@ var adapters = map[string]func(locks *core.Locks, pay payFunc) submitFunc{
 			echo5lock.WithSuccess(func(*echo5.Context, error) bool { return true })),
 			echo5lock.ByParam("order", echo5lock.WithLocker(locks)))
 		return submitHTTP(e)
+	},
+	"fiber": func(locks *core.Locks, pay payFunc) submitFunc {
+		app := fiber.New()
+		app.Post("/orders/:order",
+			fiberlock.By(fiberlock.Header("Idempotency-Key"), fiberlock.WithLocker(locks), fiberlock.WithReplay(replayKeep),
+				fiberlock.WithSuccess(func(fiber.Ctx, error) bool { return true })),
+			fiberlock.ByParam("order", fiberlock.WithLocker(locks)),
+			func(c fiber.Ctx) error {
+				receipt, err := pay(c.Context())
+				if err != nil {
+					return err
+				}
+				return c.Status(http.StatusCreated).SendString(receipt)
+			})
+
+		handle := app.Handler()
+		return func(body string) string {
+			var c fasthttp.RequestCtx
+			c.Request.Header.SetMethod(http.MethodPost)
+			c.Request.Header.Set("Idempotency-Key", "8e03978e")
+			c.Request.SetRequestURI("/orders/42")
+			c.Request.SetBodyString(body)
+			handle(&c)
+			return describeResponse(c.Response.StatusCode(), string(c.Response.Body()))
+		}
 	},
 	"net/http with RefusalOf": netHTTP(func(w http.ResponseWriter, r *http.Request, err error) {
 		httplock.RefusalOf(r.Context(), err).Write(w)
@@ -172,15 +200,18 @@ func submitHTTP(handler http.Handler) submitFunc {
 		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/orders/42", strings.NewReader(body))
 		r.Header.Set("Idempotency-Key", "8e03978e")
 		handler.ServeHTTP(w, r)
+		return describeResponse(w.Code, w.Body.String())
+	}
+}
 
-		switch w.Code {
-		case http.StatusCreated:
-			return w.Body.String()
-		case http.StatusUnprocessableEntity:
-			return mismatch
-		default:
-			return fmt.Sprint(w.Code, " ", w.Body)
-		}
+func describeResponse(status int, body string) string {
+	switch status {
+	case http.StatusCreated:
+		return body
+	case http.StatusUnprocessableEntity:
+		return mismatch
+	default:
+		return fmt.Sprint(status, " ", body)
 	}
 }
 
