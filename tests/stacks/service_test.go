@@ -40,6 +40,7 @@ type service struct {
 	url       string
 	locks     *core.Locks
 	client    *http.Client
+	upstream  string
 	proxy     *httputil.ReverseProxy
 	file      string
 
@@ -74,6 +75,7 @@ func newService(t *testing.T, f framework) *service {
 	if err != nil {
 		t.Fatal(err)
 	}
+	s.upstream = upstream.String()
 	s.proxy = httputil.NewSingleHostReverseProxy(upstream)
 	s.proxy.Transport, s.proxy.ErrorLog = newTransport(t), discardLog
 	return s

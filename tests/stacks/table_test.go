@@ -62,7 +62,7 @@ const (
 	serverTimesOut client = "server times out" // before the handler responds
 )
 
-var frameworks = []framework{ginFramework, echoFramework, echo5Framework, httpFramework}
+var frameworks = []framework{ginFramework, echoFramework, echo5Framework, httpFramework, fiberFramework}
 
 // TestRetry sends a request twice, for every combination of framework, middleware, way to respond,
 // client and mode. It checks how often the handler ran and what the retry got.
@@ -217,10 +217,14 @@ func checkRetry(t *testing.T, trial *trial, outcome outcome, got, want response)
 	if cookies := got.header["Set-Cookie"]; outcome == replayed && len(cookies) > 0 {
 		t.Errorf("the replay sets the cookies %q", cookies)
 	}
+	checkSameResponse(t, got, want)
+}
 
+func checkSameResponse(t *testing.T, got, want response) {
+	t.Helper()
 	sameHeader := maps.EqualFunc(comparableHeader(got.header), comparableHeader(want.header), slices.Equal)
 	if got.status != want.status || got.body != want.body || !sameHeader || (got.err == nil) != (want.err == nil) {
-		t.Errorf("the retry got\n%v\nbut a request without the lock gets\n%v", got, want)
+		t.Errorf("the retry got\n%v\nwant\n%v", got, want)
 	}
 }
 
