@@ -10,6 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 export GOWORK=off
 
 root=github.com/latchkit/latchkit
+unversioned=v0.0.0-00010101000000-000000000000
 
 fail() {
   echo "require-root: $*" >&2
@@ -31,6 +32,20 @@ version_of() {
   fi
 }
 
+# replace_siblings points a module at the directories of the other modules that it imports. The
+# workspace hides missing directives, but go mod tidy would look for such a module in a proxy, and
+# take the latest version of its framework.
+replace_siblings() {
+  local dir=$1 sibling up
+  up=$(sed -E 's|[^/]+|..|g' <<<"$dir")
+
+  for sibling in $modules; do
+    if [ "$sibling" != "$dir" ] && git grep -qE "^(import)?[[:space:]]*([[:alnum:]_.]+ )?\"$root/$sibling[\"/]" -- "$dir/*.go"; then
+      (cd "$dir" && go mod edit -require "$root/$sibling@$unversioned" -replace "$root/$sibling=$up/$sibling")
+    fi
+  done
+}
+
 revision=${1:-main}
 commit=$(git rev-parse --quiet --verify "$revision^{commit}") || fail "$revision is not a commit"
 git merge-base --is-ancestor "$commit" main || fail "$revision is not on main, so users could not download it"
@@ -41,6 +56,7 @@ modules=$(git ls-files '*/go.mod' | xargs grep -lE "^(require)?[[:space:]]*$root
 # All requirements change before any module is tidied, because the modules require each other.
 for dir in $modules; do
   (cd "$dir" && go mod edit -require "$root@$version")
+  replace_siblings "$dir"
 done
 for dir in $modules; do
   (cd "$dir" && go mod tidy)
