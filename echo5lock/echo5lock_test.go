@@ -93,7 +93,7 @@ var options = adaptertest.OptionSet[echo5lock.Option]{
 	},
 }
 
-// An adapter costs its user one import.
+// An adapter links no other framework.
 func TestLinks(t *testing.T) {
 	adaptertest.WantNoLinks(t, adaptertest.Gin, adaptertest.Protobuf, adaptertest.Chi, adaptertest.GRPC,
 		adaptertest.OpenTelemetry, adaptertest.Breaker, adaptertest.Miniredis, "testing")

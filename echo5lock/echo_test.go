@@ -34,7 +34,7 @@ func refusing(err error) echo5lock.Option {
 	return echo5lock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }))
 }
 
-// noting is a Locker that notes the last key.
+// noting returns a Locker that records the last key.
 func noting(key *string) echo5lock.Option {
 	return echo5lock.WithLocker(core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {
 		*key = k
@@ -53,12 +53,12 @@ func TestCustomErrorHandler(t *testing.T) {
 	e.HTTPErrorHandler = func(c *echo.Context, err error) {
 		got = err
 		c.Logger().Error("request failed", "error", err)
-		var he *echo.HTTPError
-		if !errors.As(err, &he) {
+		var httpErr *echo.HTTPError
+		if !errors.As(err, &httpErr) {
 			t.Errorf("%T", err)
 			return
 		}
-		_ = c.HTML(echo.StatusCode(err), "<p>"+he.Message)
+		_ = c.HTML(echo.StatusCode(err), "<p>"+httpErr.Message)
 	}
 	e.POST("/o/:id", ok, echo5lock.ByParam("id", refusing(&core.NotAcquiredError{Key: "id:1", RetryAfter: 30 * time.Second})))
 	w := post(e, "/o/1")
@@ -120,7 +120,7 @@ func TestErrorHandlerOption(t *testing.T) {
 	}
 }
 
-// It has answered also where a middleware's writer hides echo's own.
+// A response counts even if a middleware's writer hides echo's own.
 func TestErrorHandlerBehindAWrappedWriter(t *testing.T) {
 	e := echo.New()
 	e.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
@@ -265,7 +265,7 @@ func TestAnyIsOneOperation(t *testing.T) {
 	}
 }
 
-// A HEAD that a GET's handler answers with an error was no success, whatever echo says of its status.
+// A HEAD request for which the GET handler responds 500 has failed, whatever status echo reports.
 func TestAutomaticHEAD(t *testing.T) {
 	status := http.StatusInternalServerError
 	e := echo.NewWithConfig(echo.Config{Router: echo.NewRouter(echo.RouterConfig{AutoHandleHEAD: true})})
@@ -306,7 +306,7 @@ func TestLease(t *testing.T) {
 			t.Errorf("lease %v, %v", lease, found)
 		}
 		if c.QueryParam("panics") != "" {
-			panic("as the case wants it")
+			panic("test panic")
 		}
 		return nil
 	}, echo5lock.ByParam("id", echo5lock.WithLocker(locktest.New(t)), echo5lock.WithCooldown(time.Minute)))
@@ -321,8 +321,8 @@ func TestLease(t *testing.T) {
 	}
 }
 
-// An error is a failure even where 200 was written.
-func TestErrorIsNoSuccess(t *testing.T) {
+// An error is a failure if the handler has set a status of 200 but begun no body.
+func TestCooldown_ErrorAfterBareStatus(t *testing.T) {
 	e := echo.New()
 	e.POST("/o/:id", func(c *echo.Context) error {
 		_ = c.NoContent(http.StatusOK)
@@ -335,7 +335,7 @@ func TestErrorIsNoSuccess(t *testing.T) {
 	}
 }
 
-// An error that counts as a success is answered by the service's own handler, and given again as it was.
+// An accepted error is rendered by the service's error handler, and replayed as it was.
 func TestReplayOfAnError(t *testing.T) {
 	runs := 0
 	e := echo.New()

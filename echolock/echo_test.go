@@ -32,7 +32,7 @@ func refusing(err error) echolock.Option {
 	return echolock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }))
 }
 
-// noting is a Locker that notes the last key.
+// noting returns a Locker that records the last key.
 func noting(key *string) echolock.Option {
 	return echolock.WithLocker(core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {
 		*key = k
@@ -48,12 +48,12 @@ func TestCustomErrorHandler(t *testing.T) {
 	var got error
 	e.HTTPErrorHandler = func(err error, c echo.Context) {
 		got = err
-		var he *echo.HTTPError
-		if !errors.As(err, &he) {
+		var httpErr *echo.HTTPError
+		if !errors.As(err, &httpErr) {
 			t.Errorf("%T", err)
 			return
 		}
-		_ = c.HTML(he.Code, "<p>"+fmt.Sprint(he.Message))
+		_ = c.HTML(httpErr.Code, "<p>"+fmt.Sprint(httpErr.Message))
 	}
 	e.POST("/o/:id", ok, echolock.ByParam("id", refusing(&core.NotAcquiredError{Key: "id:1", RetryAfter: 30 * time.Second})))
 	w := post(e, "/o/1")
@@ -203,7 +203,7 @@ func TestLease(t *testing.T) {
 			t.Errorf("lease %v, %v", lease, found)
 		}
 		if c.QueryParam("panics") != "" {
-			panic("as the case wants it")
+			panic("test panic")
 		}
 		return nil
 	}, echolock.ByParam("id", echolock.WithLocker(locktest.New(t)), echolock.WithCooldown(time.Minute)))
@@ -246,8 +246,8 @@ func TestLeaseLost(t *testing.T) {
 	}
 }
 
-// An error is a failure even where 200 was written.
-func TestErrorIsNoSuccess(t *testing.T) {
+// An error is a failure if the handler has set a status of 200 but begun no body.
+func TestCooldown_ErrorAfterBareStatus(t *testing.T) {
 	e := echo.New()
 	e.POST("/o/:id", func(c echo.Context) error {
 		_ = c.NoContent(http.StatusOK)
@@ -279,7 +279,7 @@ func TestAbortHandlerPanicsThrough(t *testing.T) {
 	_ = lease.Release(context.Background())
 }
 
-func TestReplayNeedsASubmission(t *testing.T) {
+func TestByParam_PanicsWithReplay(t *testing.T) {
 	defer func() {
 		if text := fmt.Sprint(recover()); !strings.Contains(text, `echolock.By(echolock.Join(user, echolock.Header("Idempotency-Key")), echolock.WithReplay(`) {
 			t.Errorf("no recipe: %s", text)
@@ -288,7 +288,7 @@ func TestReplayNeedsASubmission(t *testing.T) {
 	echolock.ByParam("order", echolock.WithReplay(time.Hour))
 }
 
-// An error that counts as a success is answered by the service's own handler, and given again as it was.
+// An accepted error is rendered by the service's error handler, and replayed as it was.
 func TestReplayOfAnError(t *testing.T) {
 	runs := 0
 	e := echo.New()
@@ -308,8 +308,8 @@ func TestReplayOfAnError(t *testing.T) {
 	}
 }
 
-// What answers refusals may do so too.
-func TestErrorHandlerPastEcho(t *testing.T) {
+// A rejection's error handler may also bypass echo's Response.
+func TestWithErrorHandler_RawWriter(t *testing.T) {
 	e := echo.New()
 	e.POST("/o/:id", ok, echolock.ByParam("id", refusing(core.ErrNotAcquired), echolock.WithErrorHandler(func(c echo.Context, _ error) error {
 		http.Error(c.Response().Writer, "mine", http.StatusConflict)
@@ -320,8 +320,9 @@ func TestErrorHandlerPastEcho(t *testing.T) {
 	}
 }
 
-// A middleware further in may leave its writer behind when it is done with it. A refusal then is no concern of it.
-func TestLeaseLostBehindAWriterThatIsLeftBehind(t *testing.T) {
+// An inner middleware may leave its writer in place, as gzip does. A rejection must not go to that
+// writer.
+func TestLeaseLost_InnerWriterLeftInPlace(t *testing.T) {
 	e := echo.New()
 	e.POST("/o/:id", func(echo.Context) error { return core.ErrLost }, echolock.ByParam("id", echolock.WithLocker(locktest.New(t))),
 		func(next echo.HandlerFunc) echo.HandlerFunc {
@@ -335,8 +336,8 @@ func TestLeaseLostBehindAWriterThatIsLeftBehind(t *testing.T) {
 	}
 }
 
-// A handler may write past echo, as one for the http.ResponseWriter does: what it has sent counts.
-func TestFailurePastEchoIsNoSuccess(t *testing.T) {
+// A handler may bypass echo's Response and use the http.ResponseWriter. What it sent counts.
+func TestCooldown_FailureOnRawWriter(t *testing.T) {
 	e := echo.New()
 	e.POST("/o/:id", func(c echo.Context) error {
 		http.Error(c.Response().Writer, "failed", http.StatusBadGateway)
@@ -349,7 +350,7 @@ func TestFailurePastEchoIsNoSuccess(t *testing.T) {
 	}
 }
 
-// A path that echo has rewritten is no other operation: else each alias would pay once more.
+// A rewritten path is the same operation, or a client could pay once for each alias.
 func TestCooldownOfARewrittenPath(t *testing.T) {
 	e := echo.New()
 	e.Pre(func(next echo.HandlerFunc) echo.HandlerFunc {
@@ -369,7 +370,8 @@ func TestCooldownOfARewrittenPath(t *testing.T) {
 	}
 }
 
-// A client may send the method by which echo keeps its handler for what is not found. That is no route, and no mistake in the program.
+// A client may send the pseudo-method of echo's "not found" routes. That is neither a route nor a
+// programming error.
 func TestMethodOfNoRoute(t *testing.T) {
 	e := echo.New()
 	e.Group("/shop", echolock.ByParam("id", echolock.WithLocker(locktest.New(t)))).GET("/o/:id", ok)

@@ -90,7 +90,7 @@ var options = adaptertest.OptionSet[echolock.Option]{
 	},
 }
 
-// An adapter costs its user one import.
+// An adapter links no other framework.
 func TestLinks(t *testing.T) {
 	adaptertest.WantNoLinks(t, adaptertest.Gin, adaptertest.Protobuf, adaptertest.Chi, adaptertest.GRPC,
 		adaptertest.OpenTelemetry, adaptertest.Breaker, adaptertest.Miniredis, "testing")

@@ -31,7 +31,7 @@ func refusing(err error) ginlock.Option {
 	return ginlock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }))
 }
 
-// Every refusal is answered. Those that are the server's fault stand in c.Errors as well, for an error middleware that logs.
+// Every rejection gets a response. Server errors are also in c.Errors, for a logging middleware.
 func TestErrorMiddleware(t *testing.T) {
 	render := func(c *gin.Context) {
 		c.Next()
@@ -98,7 +98,7 @@ func TestLease(t *testing.T) {
 		ended = lease
 		c.Request = c.Request.WithContext(context.Background()) // as a later middleware may
 		if c.Query("panics") != "" {
-			panic("as the case wants it")
+			panic("test panic")
 		}
 	})
 	for _, target := range []string{"/o/1", "/o/1?panics=1"} {
@@ -109,7 +109,8 @@ func TestLease(t *testing.T) {
 	}
 }
 
-// A handler that hands the cancellation of a lost lease to c.Error is answered 503; one that has written is not.
+// A handler that passes the cancellation of a lost lease to c.Error gets 503, unless it has
+// responded.
 func TestLeaseLost(t *testing.T) {
 	locks := locktest.New(t)
 	for _, writes := range []bool{false, true} {
@@ -139,8 +140,8 @@ func TestLeaseLost(t *testing.T) {
 	}
 }
 
-// No cooldown after errors that were added while nothing was written: an error middleware has yet to answer.
-func TestPendingErrorIsNoSuccess(t *testing.T) {
+// An error without a response starts no cooldown, because an error middleware has yet to respond.
+func TestCooldown_PendingError(t *testing.T) {
 	for _, writes := range []bool{false, true} {
 		engine := gin.New()
 		engine.POST("/o/:id", ginlock.ByParam("id", ginlock.WithLocker(locktest.New(t)), ginlock.WithCooldown(time.Minute)), func(c *gin.Context) {
@@ -205,8 +206,8 @@ func TestBodyBytesKey(t *testing.T) {
 	}
 }
 
-// What a middleware has made of a body is what those behind it read, also between two that lock.
-func TestBodyThatIsChanged(t *testing.T) {
+// A body that a middleware has replaced is what later handlers and locks read.
+func TestBody_Replaced(t *testing.T) {
 	locks := ginlock.WithLocker(locktest.New(t))
 	engine := gin.New()
 	engine.POST("/o/:key", ginlock.By(ginlock.Param("key"), locks, ginlock.WithReplay(time.Hour)), func(c *gin.Context) {
@@ -223,8 +224,8 @@ func TestBodyThatIsChanged(t *testing.T) {
 	}
 }
 
-// Nor does it matter that a lock further out gives back what the middleware has read.
-func TestBytesThatAreChanged(t *testing.T) {
+// That also holds if an outer lock has restored the body that the middleware read.
+func TestBody_CacheReplaced(t *testing.T) {
 	locks := ginlock.WithLocker(locktest.New(t))
 	engine := gin.New()
 	engine.POST("/o/:key", ginlock.ByParam("key", locks), func(c *gin.Context) {
@@ -323,7 +324,7 @@ func TestConstructorsPanic(t *testing.T) {
 	}
 }
 
-func TestReplayNeedsASubmission(t *testing.T) {
+func TestByParam_PanicsWithReplay(t *testing.T) {
 	defer func() {
 		if text := fmt.Sprint(recover()); !strings.Contains(text, `ginlock.By(ginlock.Join(user, ginlock.Header("Idempotency-Key")), ginlock.WithReplay(`) {
 			t.Errorf("no recipe: %s", text)
@@ -332,8 +333,8 @@ func TestReplayNeedsASubmission(t *testing.T) {
 	ginlock.ByParam("order", ginlock.WithReplay(time.Hour))
 }
 
-// The whole body tells requests apart, also where gin has read it before. An error that an error middleware writes the body for,
-// further out, cannot be given again.
+// The fingerprint covers a body that gin has cached. A response that an outer error middleware
+// completes cannot be replayed.
 func TestReplayOnGin(t *testing.T) {
 	engine := gin.New()
 	engine.Use(func(c *gin.Context) {
@@ -364,7 +365,8 @@ func TestReplayOnGin(t *testing.T) {
 	}
 }
 
-// holdingBack is the writer of a middleware that changes an answer, or makes an ETag of it, before it is sent.
+// holdingBack is the writer of a middleware that buffers a response, for example to compute an
+// ETag.
 type holdingBack struct {
 	gin.ResponseWriter
 	body bytes.Buffer
@@ -373,7 +375,7 @@ type holdingBack struct {
 func (h *holdingBack) Write(b []byte) (int, error)       { return h.body.Write(b) }
 func (h *holdingBack) WriteString(s string) (int, error) { return h.body.WriteString(s) }
 
-func TestNoHeaderPastAWriterThatHoldsBack(t *testing.T) {
+func TestHeader_BufferingWriter(t *testing.T) {
 	engine := gin.New()
 	engine.Use(func(c *gin.Context) {
 		held := &holdingBack{ResponseWriter: c.Writer}
@@ -393,8 +395,9 @@ func TestNoHeaderPastAWriterThatHoldsBack(t *testing.T) {
 	}
 }
 
-// A middleware further in may leave its writer behind when it is done with it, as gzip's does. A refusal then is no concern of it.
-func TestLeaseLostBehindAWriterThatIsLeftBehind(t *testing.T) {
+// An inner middleware may leave its writer in place, as gzip does. A rejection must not go to that
+// writer.
+func TestLeaseLost_InnerWriterLeftInPlace(t *testing.T) {
 	engine := gin.New()
 	engine.POST("/o/:key", ginlock.By(ginlock.Param("key"), ginlock.WithLocker(locktest.New(t))), func(c *gin.Context) {
 		held := &holdingBack{ResponseWriter: c.Writer}
@@ -409,8 +412,8 @@ func TestLeaseLostBehindAWriterThatIsLeftBehind(t *testing.T) {
 	}
 }
 
-// An answer that another route gives, by gin's way to hand a request on, is not kept as an empty one.
-func TestReplayOfARequestThatIsHandedOn(t *testing.T) {
+// A response from Engine.HandleContext must not be stored as an empty one.
+func TestReplay_HandleContext(t *testing.T) {
 	engine := gin.New()
 	engine.POST("/new", func(c *gin.Context) { c.String(http.StatusCreated, "order 42") })
 	engine.POST("/old/:key", ginlock.By(ginlock.Param("key"), ginlock.WithLocker(locktest.New(t)), ginlock.WithReplay(time.Hour)), func(c *gin.Context) {

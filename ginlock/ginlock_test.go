@@ -126,7 +126,7 @@ var options = adaptertest.OptionSet[ginlock.Option]{
 	},
 }
 
-// An adapter costs its user one import.
+// An adapter links no other framework.
 func TestLinks(t *testing.T) {
 	adaptertest.WantNoLinks(t, adaptertest.Echo, adaptertest.Chi, adaptertest.GRPC,
 		adaptertest.OpenTelemetry, adaptertest.Breaker, adaptertest.Miniredis, "testing")

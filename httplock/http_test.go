@@ -19,7 +19,7 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 )
 
-// noting is a Locker that notes the last key.
+// noting returns a Locker that records the last key.
 func noting(key *string) httplock.Option {
 	return httplock.WithLocker(core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {
 		*key = k
@@ -39,8 +39,8 @@ func post(handler http.Handler, target string) *httptest.ResponseRecorder {
 
 var ok = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 
-// Outside of the router there are no parameters: a request must not pass unlocked for that.
-func TestOutsideOfTheRouter(t *testing.T) {
+// Outside the router there are no parameters. A request must not pass unlocked because of that.
+func TestByParam_OutsideRouter(t *testing.T) {
 	key := ""
 	mux := http.NewServeMux()
 	mux.Handle("POST /o/{id}", ok)
@@ -121,8 +121,8 @@ func TestClientGone(t *testing.T) {
 	}
 }
 
-// The watched writer must not lose what http.ResponseController finds in the real one.
-func TestWriterKeepsItsPowers(t *testing.T) {
+// http.ResponseController must still reach the real writer.
+func TestWriter_ResponseController(t *testing.T) {
 	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		controller := http.NewResponseController(w)
 		if err := controller.SetWriteDeadline(time.Now().Add(time.Minute)); err != nil {
@@ -211,7 +211,7 @@ func TestRefusalOf(t *testing.T) {
 	}
 }
 
-func TestReplayNeedsASubmission(t *testing.T) {
+func TestByParam_PanicsWithReplay(t *testing.T) {
 	defer func() {
 		if text := fmt.Sprint(recover()); !strings.Contains(text, `httplock.By(httplock.Join(user, httplock.Header("Idempotency-Key")), httplock.WithReplay(`) {
 			t.Errorf("no recipe: %s", text)
@@ -220,8 +220,8 @@ func TestReplayNeedsASubmission(t *testing.T) {
 	httplock.ByParam("order", httplock.WithReplay(time.Hour))
 }
 
-// With WithMaxReplay(0) nothing of an answer is stored, and a repetition does not run all the same.
-func TestNoAnswerIsKept(t *testing.T) {
+// With WithMaxReplay(0) no response is stored, but a retry still does not run.
+func TestWithMaxReplay_Zero(t *testing.T) {
 	locks, runs := locktest.New(t), 0
 	mux := http.NewServeMux()
 	mux.Handle("POST /o/{key}", httplock.By(httplock.Param("key"), httplock.WithLocker(locks), httplock.WithReplay(time.Hour), httplock.WithMaxReplay(0))(
@@ -236,17 +236,18 @@ func TestNoAnswerIsKept(t *testing.T) {
 	}
 }
 
-// wrapped is what many middlewares make of a writer: http.ResponseController finds its powers, a type assertion does not.
+// wrapped is a typical middleware's writer. http.ResponseController finds its optional interfaces,
+// but a type assertion does not.
 type wrapped struct{ http.ResponseWriter }
 
 func (w wrapped) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// hungUp is a connection whose client has gone, which shows when it is flushed.
+// hungUp is a connection whose client has left, so that Flush fails.
 type hungUp struct{ http.ResponseWriter }
 
 func (hungUp) FlushError() error { return errors.New("broken pipe") }
 
-// An answer is kept whole when its client hangs up, also where a middleware has wrapped the writer.
+// The whole response is stored after a disconnect, also behind a wrapped writer.
 func TestClientHangsUpBehindAWrappedWriter(t *testing.T) {
 	handler := httplock.By(httplock.Query("k"), httplock.WithLocker(locktest.New(t)), httplock.WithReplay(time.Minute))(
 		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -263,7 +264,7 @@ func TestClientHangsUpBehindAWrappedWriter(t *testing.T) {
 	}
 }
 
-// Where http.ServeMux hands a subtree on by its slash, as in TestPatternsOfServeMux by {path...}.
+// In http.ServeMux a trailing slash matches a subtree.
 func TestCooldownAroundAServeMux(t *testing.T) {
 	orders, mux := http.NewServeMux(), http.NewServeMux()
 	orders.Handle("POST /orders/pay", ok)
@@ -280,8 +281,9 @@ func TestCooldownAroundAServeMux(t *testing.T) {
 	}
 }
 
-// A payment keeps out no cancellation, and no refund, whoever knows of the difference: the method, or a prefix that is cut off.
-func TestCooldownsTellOperationsApart(t *testing.T) {
+// A payment blocks neither a cancellation nor a refund, even if only the method or a stripped
+// prefix differs.
+func TestCooldown_PerOperation(t *testing.T) {
 	pay := httplock.ByParam("order", httplock.WithCooldown(time.Minute), httplock.WithLocker(locktest.New(t)))(ok)
 	orders := http.NewServeMux()
 	orders.Handle("/{order}", pay)
@@ -300,8 +302,8 @@ func TestCooldownsTellOperationsApart(t *testing.T) {
 	}
 }
 
-// What stands between two that lock by the body may read it too.
-func TestBodyIsGivenBackEachTime(t *testing.T) {
+// A middleware between two locks that read the body can read it too.
+func TestBody_RestoredBetweenLocks(t *testing.T) {
 	const body = `{"order":42}`
 	lock := httplock.By(httplock.JSON("order"), httplock.WithLocker(locktest.New(t)))
 	handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -328,7 +330,7 @@ type buffering struct {
 func (b *buffering) Write(text []byte) (int, error) { return b.body.Write(text) }
 func (b *buffering) Unwrap() http.ResponseWriter    { return b.ResponseWriter }
 
-func TestNoFlushPastAWriterThatHoldsBack(t *testing.T) {
+func TestFlush_BufferingWriter(t *testing.T) {
 	w := httptest.NewRecorder()
 	handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if _, flushes := w.(http.Flusher); flushes {
@@ -339,8 +341,9 @@ func TestNoFlushPastAWriterThatHoldsBack(t *testing.T) {
 	httplock.By(httplock.Query("order"), httplock.WithLocker(locktest.New(t)))(handler).ServeHTTP(&buffering{ResponseWriter: w}, r)
 }
 
-// A proxy has its answer while it still reads from a client that says nothing more. The server waits for that read, but not for ever.
-func TestAnswerWhileTheBodyIsRead(t *testing.T) {
+// A proxy may respond while it is still reading from a silent client. The server waits for that
+// read, but not forever.
+func TestResponse_WhileBodyIsRead(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(httplock.By(httplock.Header("Order"), httplock.WithLocker(locktest.New(t)))(
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -370,9 +373,9 @@ func TestAnswerWhileTheBodyIsRead(t *testing.T) {
 	}
 }
 
-// A handler may answer while the client still sends, if it says so; and a connection serves the next request when a chunked body was not
-// read to its end.
-func TestBodyAndAnswerAtOnce(t *testing.T) {
+// With full duplex a handler can respond while the client is sending. A connection also serves the
+// next request after a chunked body was left unread.
+func TestResponse_FullDuplex(t *testing.T) {
 	t.Parallel()
 	connections := 0
 	server := httptest.NewUnstartedServer(httplock.By(httplock.Header("Order"), httplock.WithLocker(locktest.New(t)))(
@@ -431,7 +434,8 @@ func TestBodyAndAnswerAtOnce(t *testing.T) {
 	_ = res.Body.Close()
 }
 
-// Who reads the body only when the handler has returned keeps nobody waiting: the server would not answer before that read ends.
+// A read after the handler has returned fails at once, because the server would wait for it before
+// responding.
 func TestNoBodyAfterTheHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		body, send := io.Pipe()

@@ -87,7 +87,7 @@ func braces(path string) string {
 	return strings.Join(segments, "/")
 }
 
-// An adapter costs its user one import.
+// An adapter links no other framework.
 func TestLinks(t *testing.T) {
 	adaptertest.WantNoLinks(t, adaptertest.Gin, adaptertest.Echo, adaptertest.Protobuf, adaptertest.Chi, adaptertest.GRPC,
 		adaptertest.OpenTelemetry, adaptertest.Breaker, adaptertest.Miniredis, "testing")

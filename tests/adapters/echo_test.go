@@ -6,8 +6,9 @@ import (
 	"testing"
 )
 
-// The packages for both echos have the same key functions, options and examples, word for word but for what echo has changed.
-func TestBothEchosHaveTheSameWords(t *testing.T) {
+// The packages for both versions of echo have the same key functions, options and examples, except
+// for echo's own changes.
+func TestEchoAdapters_SameAPI(t *testing.T) {
 	toV5 := strings.NewReplacer("echolock", "echo5lock", "echo/v4", "echo/v5", "echo.Context", "*echo.Context",
 		"status := c.Response().Status", "_, status := echo.ResolveResponseStatus(c.Response(), err)")
 	for _, file := range []string{"keys.go", "options.go", "example_test.go"} {

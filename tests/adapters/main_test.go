@@ -1,5 +1,5 @@
-// Package adapters tests the middleware beside libraries that services have it with: another router, websockets, a chain
-// of interceptors.
+// Package adapters tests the middleware with other libraries: chi, websockets and interceptor
+// chains.
 package adapters
 
 import (

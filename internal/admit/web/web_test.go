@@ -29,7 +29,7 @@ func TestCopyBack(t *testing.T) {
 	}
 }
 
-// everything is a writer with all powers.
+// everything is a writer with all optional interfaces.
 type everything struct{ *httptest.ResponseRecorder }
 
 func (everything) Hijack() (net.Conn, *bufio.ReadWriter, error) { return nil, nil, nil }
@@ -48,7 +48,7 @@ func (e everything) read() string {
 	return e.Body.String()
 }
 
-func TestPowers(t *testing.T) {
+func TestWatch_OptionalInterfaces(t *testing.T) {
 	all := everything{httptest.NewRecorder()}
 	plain := struct{ http.ResponseWriter }{all}
 	for _, c := range []struct {
@@ -117,7 +117,7 @@ func TestRecorder(t *testing.T) {
 }
 
 // A hijack further down, which http.ResponseController finds, must not go unnoticed.
-func TestHijackBelow(t *testing.T) {
+func TestWatch_WrappedHijacker(t *testing.T) {
 	o := Watch(unwrapping{everything{httptest.NewRecorder()}})
 	w := o.Writer()
 	if _, _, err := http.NewResponseController(w).Hijack(); err != nil || !o.hijacked {

@@ -11,18 +11,19 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Adapter is an adapter in front of a service with two operations on an order, "pay" and "cancel", both locked by the
-// order: the key is "order:" and its id.
+// Adapter is an adapter in front of a service with two operations, "pay" and "cancel". Both lock
+// the key "order:" plus the order's ID.
 type Adapter struct {
 	// Serve starts the service, which ends with the test, and returns how to call it.
 	Serve func(t *testing.T, s Service) Call
-	// Locks makes what to lock with; nil: locktest.New.
+	// Locks returns the locks to use; nil means locktest.New.
 	Locks func(t *testing.T) *core.Locks
-	// Lose takes the key away from its holder, who is to notice within the TTL; nil: by ForceRelease.
+	// Lose takes the key from its holder, which must notice within the TTL; nil means ForceRelease.
 	Lose func(ctx context.Context, locks *core.Locks, key string) error
-	// Streams: what it stands in front of cannot be given again.
+	// Streams is set if responses cannot be replayed.
 	Streams bool
-	// Mute: a handler has no way to say what went wrong but to answer. The end of its context is told by silence.
+	// Mute is set if handlers cannot return an error. They react to the end of their context by writing
+	// nothing.
 	Mute bool
 }
 
@@ -41,13 +42,13 @@ func (a Adapter) locks(t *testing.T) *core.Locks {
 	return a.Locks(t)
 }
 
-// Service is what an Adapter stands in front of.
+// Service is the service behind an Adapter.
 type Service struct {
 	Options Options
-	// Handle is the handler of both operations. An error is a failure, ErrFailed one that the client has caused; the
-	// cancellation of ctx and errors of core are returned as they are.
+	// Handle handles both operations. An error is a failure, and ErrFailed is one that the client
+	// caused. The cancellation of ctx and the errors of core are returned unchanged.
 	Handle func(ctx context.Context, op string) error
-	// Deadline ends the context of each call, on the server's side and outside of the adapter. 0: none.
+	// Deadline is a server-side timeout outside the adapter. 0 means none.
 	Deadline time.Duration
 }
 
@@ -62,25 +63,25 @@ type Options struct {
 	RefuseDegraded       bool
 }
 
-// ErrFailed makes a handler fail by the client's fault.
+// ErrFailed makes a handler fail through the client's fault.
 var ErrFailed = errors.New("failed")
 
-// Call calls an operation on an order. The end of ctx is a client that goes away.
+// Call calls an operation on an order. When ctx ends, the client disconnects.
 type Call func(ctx context.Context, op, id string) Answer
 
 // Answer is what the client gets.
 type Answer struct {
-	// Reason is why the call was turned away; 0 when the handler has run.
+	// Reason is why the call was rejected; 0 if the handler ran.
 	Reason admit.Reason
-	// Failed: the handler has run and failed.
+	// Failed is set if the handler ran and failed.
 	Failed bool
-	// Text is that of a success. Each run of a handler has another.
+	// Text is the body of a success. It differs for each run of the handler.
 	Text string
-	// Replayed: the adapter says that the answer was given before.
+	// Replayed is set if the adapter marked the response as replayed.
 	Replayed bool
-	// RetryAfter as the protocol tells it.
+	// RetryAfter is the delay that the response advises.
 	RetryAfter time.Duration
-	// Err: there was no answer.
+	// Err is set if there was no response.
 	Err error
 }
 

@@ -10,8 +10,9 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// BenchmarkOverhead measures what an adapter adds to a bare handler: the difference to "bare". Bare is a service without
-// the adapter, whose route is POST /orders/:order/pay and whose handler sets a status; locked is the same with it.
+// BenchmarkOverhead measures what an adapter adds to a bare handler: the difference from "bare".
+// bare is a service with the route POST /orders/:order/pay, whose handler sets a status. locked
+// returns the same service with the adapter.
 func BenchmarkOverhead(b *testing.B, bare http.Handler, locked func(o Options) http.Handler) {
 	nothing := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, nil })
 	local, err := core.New(core.Local())
@@ -36,7 +37,7 @@ func BenchmarkOverhead(b *testing.B, bare http.Handler, locked func(o Options) h
 		{"refused", locked(Options{Locker: local}), "43"},
 	} {
 		b.Run(c.name, func(b *testing.B) {
-			r, w := httptest.NewRequest(http.MethodPost, "/orders/"+c.order+"/pay", nil), &nobody{header: http.Header{}}
+			r, w := httptest.NewRequest(http.MethodPost, "/orders/"+c.order+"/pay", nil), &discardWriter{header: http.Header{}}
 			b.ReportAllocs()
 			for b.Loop() {
 				clear(w.header)
@@ -49,12 +50,12 @@ func BenchmarkOverhead(b *testing.B, bare http.Handler, locked func(o Options) h
 	}
 }
 
-// nobody is the writer of an answer that nobody reads.
-type nobody struct {
+// discardWriter is a ResponseWriter that keeps only the status.
+type discardWriter struct {
 	header http.Header
 	status int
 }
 
-func (n *nobody) Header() http.Header         { return n.header }
-func (n *nobody) Write(p []byte) (int, error) { return len(p), nil }
-func (n *nobody) WriteHeader(status int)      { n.status = status }
+func (n *discardWriter) Header() http.Header         { return n.header }
+func (n *discardWriter) Write(p []byte) (int, error) { return len(p), nil }
+func (n *discardWriter) WriteHeader(status int)      { n.status = status }

@@ -13,8 +13,8 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// patience is how long a test waits for what must happen.
-const patience = 10 * time.Second
+// waitTimeout is how long a test waits for something that must happen.
+const waitTimeout = 10 * time.Second
 
 // Run runs the cases that every adapter must pass.
 func Run(t *testing.T, a Adapter) {
@@ -22,20 +22,20 @@ func Run(t *testing.T, a Adapter) {
 		name string
 		run  func(*testing.T, Adapter)
 	}{
-		{"R1 one of fifty runs", oneOfFifty},
-		{"R2 two orders side by side", sideBySide},
-		{"R3 a panic frees the key", panicFrees},
-		{"R4 a client that hangs up does not free the key", hangUp},
-		{"R13 advice when to come again", advice},
-		{"R14 cooldown after success only", cooldown},
-		{"R15 backend down is not busy", backendDown},
-		{"R15 other errors of the lock", lockErrors},
-		{"R23 a client that goes away leaves the queue", leavesQueue},
-		{"R24 the server's deadline ends the wait", serverDeadline},
-		{"R27 cooldown of an operation", cooldownPerRoute},
+		{"one of fifty runs", oneOfFifty},
+		{"two orders side by side", sideBySide},
+		{"a panic frees the key", panicFrees},
+		{"a client that hangs up does not free the key", hangUp},
+		{"retry advice", advice},
+		{"cooldown after success only", cooldown},
+		{"backend down is not busy", backendDown},
+		{"other errors of the lock", lockErrors},
+		{"a client that disconnects leaves the queue", leavesQueue},
+		{"the server's deadline ends the wait", serverDeadline},
+		{"cooldown of an operation", cooldownPerRoute},
 		{"a cooldown and a lock", cooldownAndLock},
-		{"R29 lease lost under the handler", leaseLost},
-		{"a handler that says its lock has ended", lostByWord},
+		{"lease lost under the handler", leaseLost},
+		{"a handler reports a lost lock", handlerReportsLoss},
 		{"degraded leases", degraded},
 		{"a wait that is served", waits},
 		{"a lock that was not needed", noLease},
@@ -107,7 +107,7 @@ func panicFrees(t *testing.T, a Adapter) {
 		Options: Options{Locker: locks, Cooldown: time.Minute},
 		Handle: func(context.Context, string) error {
 			if panics.Load() {
-				panic("as the case wants it")
+				panic("test panic")
 			}
 			return nil
 		},
@@ -262,12 +262,12 @@ func serverDeadline(t *testing.T, a Adapter) {
 	answer := call(t.Context(), "pay", "42")
 	// On the wire a deadline may look like any other reason to come again later.
 	if answer.Reason != admit.Deadline && (answer.Reason != admit.Unavailable || answer.RetryAfter != time.Second) {
-		t.Errorf("%+v, want the deadline's row", answer)
+		t.Errorf("%+v, want a rejection for the deadline", answer)
 	}
 	release(t, holder)
 }
 
-// The lock is the resource's, the memory is the operation's.
+// The lock belongs to the resource, and the cooldown to the operation.
 func cooldownPerRoute(t *testing.T, a Adapter) {
 	for order, perRoute := range map[string]bool{"1": false, "2": true} {
 		call := a.Serve(t, Service{
@@ -287,7 +287,8 @@ func cooldownPerRoute(t *testing.T, a Adapter) {
 	}
 }
 
-// While one operation is at work on the resource the others are kept out, but who repeats what is done is told so.
+// While one operation holds the resource the others are busy, but a duplicate of a finished one is
+// completed.
 func cooldownAndLock(t *testing.T, a Adapter) {
 	running, finish := make(chan struct{}), make(chan struct{})
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Cooldown: time.Minute}, Handle: func(context.Context, string) error {
@@ -330,7 +331,7 @@ func leaseLost(t *testing.T, a Adapter) {
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(patience):
+			case <-time.After(waitTimeout):
 			}
 			causes <- context.Cause(ctx)
 			if answers.Load() {
@@ -346,24 +347,24 @@ func leaseLost(t *testing.T, a Adapter) {
 			t.Errorf("the context ended with %v, want ErrLost", cause)
 		}
 		if answered && !answer.handled() {
-			t.Errorf("an answer did not stand: %+v", answer)
+			t.Errorf("the response was replaced: %+v", answer)
 		}
 		if !answered && !answer.lost(7*time.Second) {
-			t.Errorf("a returned cancellation: %+v, want to come again after 7 s", answer)
+			t.Errorf("a returned cancellation: %+v, want a retry after 7 s", answer)
 		}
 		wantFree(t, locks, "order:42")
 	}
 }
 
-// lost tells whether the client is to come again because a lock was lost.
+// lost reports whether the client is advised to retry because a lock was lost.
 func (a Answer) lost(after time.Duration) bool {
 	return (a.Reason == admit.Unavailable || a.Reason == admit.LeaseLost) && a.RetryAfter == after
 }
 
-// A handler may say itself that a lock has ended, its own or one that it has taken by hand.
-func lostByWord(t *testing.T, a Adapter) {
+// A handler may itself report the end of a lock, whether the middleware's or its own.
+func handlerReportsLoss(t *testing.T, a Adapter) {
 	if a.Mute {
-		t.Skip("the handlers of this framework return no error, so none can tell of a lost lock")
+		t.Skip("the handlers of this framework return no error, so none can report a lost lock")
 	}
 	for _, err := range []error{core.ErrLost, core.ErrMaxHold, core.ErrClosed} {
 		for _, said := range []error{err, fmt.Errorf("pay: %w", err), errors.Join(errors.New("query"), err)} {
@@ -371,7 +372,7 @@ func lostByWord(t *testing.T, a Adapter) {
 				Handle: func(context.Context, string) error { return said }})
 			for range 2 {
 				if answer := call(t.Context(), "pay", "42"); !answer.lost(time.Second) {
-					t.Errorf("%v: %+v, want to come again", said, answer)
+					t.Errorf("%v: %+v, want a retry", said, answer)
 				}
 			}
 		}
@@ -403,7 +404,7 @@ func waits(t *testing.T, a Adapter) {
 	locks := a.locks(t)
 	locker := &watchedLocker{Locker: locks, calls: make(chan struct{}, 1), errs: make(chan error, 1)}
 	call := a.Serve(t, Service{
-		Options: Options{Locker: locker, Acquire: []core.Option{core.WithWait(patience)}}, Handle: succeed,
+		Options: Options{Locker: locker, Acquire: []core.Option{core.WithWait(waitTimeout)}}, Handle: succeed,
 	})
 	holder := hold(t, locks, "order:42")
 	answers := make(chan Answer, 1)

@@ -1,7 +1,5 @@
-// Package adaptertest is the table of request cases that every adapter must pass, over real loopback connections.
+// Package adaptertest has the cases that every adapter must pass, over loopback connections.
 //
-// Run has the cases that need no more of a protocol than a call and an answer; an adapter joins by an Adapter. RunHTTP
-// has those of HTTP on top, over HTTP/1.1 and HTTP/2: router peculiarities, bodies, encodings; an adapter joins by an
-// HTTP, which says how its framework mounts a route. The numbers in the names of the cases tell them apart in
-// what fails.
+// Run has the cases that need only a call and a response, and takes an Adapter. RunHTTP adds those
+// about routers, bodies and encodings, over HTTP/1.1 and HTTP/2, and takes an HTTP.
 package adaptertest

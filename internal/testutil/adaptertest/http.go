@@ -23,11 +23,12 @@ import (
 type HTTP struct {
 	// Mount makes a service of the adapter's framework, with its recovery outside.
 	Mount func(t *testing.T, routes ...Route) http.Handler
-	// Levels at which the framework lets a middleware stand.
+	// Levels are where the framework allows a middleware.
 	Levels []Level
-	// Mute: see Adapter.
+	// Mute is as in Adapter.
 	Mute bool
-	// ReadsPlusAsSpace: some plus signs in paths. Then nobody can tell which is meant, and the request is refused.
+	// ReadsPlusAsSpace is set if the router decodes some plus signs in paths as spaces. Such a request
+	// is ambiguous and is rejected.
 	ReadsPlusAsSpace bool
 	// Ways are the usual ways of its handlers to read a value.
 	Ways []Way
@@ -52,7 +53,7 @@ func (h HTTP) skipIfListed(t *testing.T, name string) {
 	}
 }
 
-// Level is where in the framework a middleware stands.
+// Level is where a middleware is installed.
 type Level string
 
 // The levels.
@@ -69,7 +70,8 @@ type Route struct {
 	Path    string // with ":name" for parameters, and "*rest" for all that follows
 	Key     Key
 	Options HTTPOptions
-	// Handler handles the request. An error is returned as the framework does it; net/http, which does not, answers 500.
+	// Handler handles the request. Its error is passed to the framework; net/http has no errors and
+	// responds 500.
 	Handler func(w http.ResponseWriter, r *http.Request) error
 }
 
@@ -233,12 +235,12 @@ func start(t *testing.T, proto string, handler http.Handler) *service {
 		}
 	})
 	client := server.Client()
-	client.Timeout = 2 * patience
+	client.Timeout = 2 * waitTimeout
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &service{url: server.URL, client: client}
 }
 
-// reply is an answer as it came over the wire.
+// reply is a response as the client received it.
 type reply struct {
 	status int
 	header http.Header

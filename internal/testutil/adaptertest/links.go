@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// WantNoLinks wants the package under test, whose directory the test runs in, to link no package whose path begins with
-// one of these: a user of one framework must not get another into the binary.
+// WantNoLinks checks that the package in the current directory links no package under one of the
+// forbidden paths. A user of one framework must not get another in the binary.
 func WantNoLinks(t *testing.T, forbidden ...string) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), "go", "list", "-deps", ".").Output()
@@ -27,7 +27,7 @@ func WantNoLinks(t *testing.T, forbidden ...string) {
 	}
 }
 
-// What adapters and their users' binaries must not meet unasked.
+// The dependencies that an adapter must not bring in.
 const (
 	Gin           = "github.com/gin-gonic/gin"
 	Echo          = "github.com/labstack/echo"

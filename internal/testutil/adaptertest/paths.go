@@ -14,7 +14,7 @@ func RunPaths(t *testing.T, h HTTP) {
 	quiet(t)
 	for _, c := range httpCases {
 		switch c.name {
-		case "keys", "levels", "escaped paths", "trailing slash", "R8 no route matched", "R8 undeclared parameter":
+		case "keys", "levels", "escaped paths", "trailing slash", "no route matched", "undeclared parameter":
 			t.Run(c.name, func(t *testing.T) { c.run(t, h, "HTTP/1.1") })
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// RunHTTPOnRedis runs the cases of Run on a real Redis server, and then takes the server away.
+// RunHTTPOnRedis runs the cases of Run on a real Redis server, and then stops the server.
 func RunHTTPOnRedis(t *testing.T, h HTTP) {
 	quiet(t)
 	server := redistest.Start(t)
@@ -24,7 +24,7 @@ func RunHTTPOnRedis(t *testing.T, h HTTP) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), patience)
+			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 			defer cancel()
 			if err := locks.Close(ctx); err != nil {
 				t.Errorf("Close: %v", err)
@@ -36,7 +36,7 @@ func RunHTTPOnRedis(t *testing.T, h HTTP) {
 		return rdb.FlushDB(ctx).Err()
 	}
 	Run(t, a)
-	t.Run("R15 the server is away", func(t *testing.T) {
+	t.Run("the server is down", func(t *testing.T) {
 		call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), RetryAfter: 3 * time.Second}, Handle: succeed})
 		if answer := call(t.Context(), "pay", "42"); !answer.handled() {
 			t.Fatalf("%+v", answer)

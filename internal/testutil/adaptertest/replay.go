@@ -13,31 +13,31 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// The same request again gets the same answer. In these cases the order's id stands for the client's own key.
+// In these cases the order's ID stands for the client's idempotency key.
 var replayCases = []struct {
 	name string
 	run  func(*testing.T, Adapter)
 }{
-	{"fifty at once and fifty later have one answer", oneAnswer},
+	{"fifty at once and fifty later get one response", oneResponse},
 	{"busy during the first", busyDuringTheFirst},
 	{"another request under the key", anotherRequest},
-	{"a failure frees the key for the next who waits", failureFrees},
+	{"a failure frees the key for the next waiter", failureFrees},
 	{"a panic frees the key", replayPanics},
-	{"the work goes on when its client hangs up", worksOn},
-	{"a detached handler ends with its lock, with the engine and at its deadline", endsAllTheSame},
-	{"an answer too large to keep", tooLarge},
-	{"the lock is lost, and the answer is kept", lostAndKept},
-	{"a store that does not answer keeps no client waiting", slowStore},
-	{"an answer costs no trip of its own", noTripOfItsOwn},
+	{"the work goes on when its client hangs up", continuesAfterDisconnect},
+	{"a detached handler ends with its lock, with the engine and at its deadline", detachedHandlerEnds},
+	{"a response too large to store", tooLarge},
+	{"the lock is lost, and the response is stored", storedAfterLoss},
+	{"a slow backend does not delay the response", slowStore},
+	{"storing costs no extra round trip", noExtraRoundTrip},
 }
 
 const keep = time.Hour
 
 func (a Answer) again(first Answer) bool { return a.handled() && a.Replayed && a.Text == first.Text }
 
-func oneAnswer(t *testing.T, a Adapter) {
+func oneResponse(t *testing.T, a Adapter) {
 	var runs atomic.Int32
-	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(patience)}},
+	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(waitTimeout)}},
 		Handle: func(context.Context, string) error {
 			runs.Add(1)
 			time.Sleep(20 * time.Millisecond) // others come meanwhile, or later: both are right
@@ -54,14 +54,14 @@ func oneAnswer(t *testing.T, a Adapter) {
 		for range 50 {
 			answer := <-answers
 			if !answer.handled() || answer.Text != "run 1" {
-				t.Errorf("%+v, want the answer of the first", answer)
+				t.Errorf("%+v, want the first response", answer)
 			}
 			if answer.Replayed {
 				replayed++
 			}
 		}
 		if runs.Load() != 1 || replayed < 49 {
-			t.Errorf("%d runs, %d answers were said to be given again", runs.Load(), replayed)
+			t.Errorf("%d runs, %d responses were marked as replayed", runs.Load(), replayed)
 		}
 	}
 	if answer := call(t.Context(), "pay", "43"); answer.Text != "run 2" || answer.Replayed {
@@ -89,7 +89,7 @@ func busyDuringTheFirst(t *testing.T, a Adapter) {
 	}
 }
 
-// At once, for it would be no use to wait.
+// A mismatch is reported at once, because waiting would not help.
 func anotherRequest(t *testing.T, a Adapter) {
 	running, finish := make(chan struct{}, 2), make(chan struct{})
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(core.Forever)}},
@@ -116,7 +116,7 @@ func anotherRequest(t *testing.T, a Adapter) {
 
 func failureFrees(t *testing.T, a Adapter) {
 	var runs, at atomic.Int32
-	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(patience)}},
+	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(waitTimeout)}},
 		Handle: func(context.Context, string) error {
 			defer at.Add(-1)
 			if at.Add(1) > 1 {
@@ -149,7 +149,7 @@ func replayPanics(t *testing.T, a Adapter) {
 	var runs atomic.Int32
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep}, Handle: func(context.Context, string) error {
 		if runs.Add(1) == 1 {
-			panic("as the case wants it")
+			panic("test panic")
 		}
 		return nil
 	}})
@@ -161,10 +161,10 @@ func replayPanics(t *testing.T, a Adapter) {
 	}
 }
 
-func worksOn(t *testing.T, a Adapter) {
+func continuesAfterDisconnect(t *testing.T, a Adapter) {
 	running, finish := make(chan struct{}), make(chan struct{})
 	var runs atomic.Int32
-	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(patience)}},
+	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(waitTimeout)}},
 		Handle: func(ctx context.Context, _ string) error {
 			runs.Add(1)
 			close(running)
@@ -187,7 +187,7 @@ func worksOn(t *testing.T, a Adapter) {
 	}
 }
 
-func endsAllTheSame(t *testing.T, a Adapter) {
+func detachedHandlerEnds(t *testing.T, a Adapter) {
 	for _, c := range []struct {
 		name     string
 		deadline time.Duration
@@ -208,7 +208,7 @@ func endsAllTheSame(t *testing.T, a Adapter) {
 					}
 					select {
 					case <-ctx.Done():
-					case <-time.After(patience):
+					case <-time.After(waitTimeout):
 					}
 					causes <- context.Cause(ctx)
 					return ErrFailed
@@ -227,13 +227,13 @@ func tooLarge(t *testing.T, a Adapter) {
 		t.Errorf("the first has its answer: %+v", answer)
 	}
 	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Completed || answer.RetryAfter != 0 {
-		t.Errorf("%+v, want completed, and no advice to come again", answer)
+		t.Errorf("%+v, want completed, and no advice to retry", answer)
 	}
 }
 
-func lostAndKept(t *testing.T, a Adapter) {
+func storedAfterLoss(t *testing.T, a Adapter) {
 	locks := a.locks(t)
-	for order, most := range map[string]int{"1": 0, "2": 1} { // the answer to 2 is too large to keep
+	for order, most := range map[string]int{"1": 0, "2": 1} { // the response to 2 is too large to store
 		call := a.Serve(t, Service{Options: Options{Locker: locks, Replay: keep, MaxReplay: most, Acquire: []core.Option{core.WithTTL(time.Second)}},
 			Handle: func(ctx context.Context, _ string) error {
 				if err := a.lose(t.Context(), locks, "order:"+order); err != nil {
@@ -243,7 +243,7 @@ func lostAndKept(t *testing.T, a Adapter) {
 				return nil
 			}})
 		if first := call(t.Context(), "pay", order); !first.handled() {
-			t.Errorf("an answer did not stand: %+v", first)
+			t.Errorf("the response was replaced: %+v", first)
 		}
 		if again := call(t.Context(), "pay", order); most == 0 && !again.Replayed || most > 0 && again.Reason != admit.Completed {
 			t.Errorf("order %s: %+v", order, again)
@@ -251,7 +251,7 @@ func lostAndKept(t *testing.T, a Adapter) {
 	}
 }
 
-// stuck is a store whose releases take until it is opened.
+// stuck is a backend whose releases block until its gate is opened.
 type stuck struct {
 	core.Backend
 	gate
@@ -291,33 +291,33 @@ func slowStore(t *testing.T, a Adapter) {
 	}
 }
 
-// counted is a store that counts what it is asked.
+// counted is a backend that counts its calls.
 type counted struct {
 	core.Backend
-	trips *atomic.Int32
+	roundTrips *atomic.Int32
 }
 
 func (c counted) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	c.trips.Add(1)
+	c.roundTrips.Add(1)
 	return c.Backend.Acquire(ctx, h)
 }
 
 func (c counted) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
-	c.trips.Add(1)
+	c.roundTrips.Add(1)
 	return c.Backend.Release(ctx, h, after)
 }
 
-func noTripOfItsOwn(t *testing.T, a Adapter) {
+func noExtraRoundTrip(t *testing.T, a Adapter) {
 	store := counted{core.Local(), new(atomic.Int32)}
 	locks, err := core.New(store)
 	if err != nil {
 		t.Fatal(err)
 	}
 	call := a.Serve(t, Service{Options: Options{Locker: locks, Replay: keep}, Handle: succeed})
-	for i, want := range []int32{2, 1, 1} { // the lock is taken and given back; then it is asked for
-		before := store.trips.Load()
-		if answer := call(t.Context(), "pay", "42"); !answer.handled() || store.trips.Load()-before != want {
-			t.Errorf("request %d: %+v in %d trips, want %d", i+1, answer, store.trips.Load()-before, want)
+	for i, want := range []int32{2, 1, 1} { // the lock is acquired and released, then only looked up
+		before := store.roundTrips.Load()
+		if answer := call(t.Context(), "pay", "42"); !answer.handled() || store.roundTrips.Load()-before != want {
+			t.Errorf("request %d: %+v in %d round trips, want %d", i+1, answer, store.roundTrips.Load()-before, want)
 		}
 	}
 	if err := locks.Close(t.Context()); err != nil {

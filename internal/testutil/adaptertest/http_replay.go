@@ -18,7 +18,7 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// submission is a route under the client's own key.
+// submission returns a route that replays under the client's Idempotency-Key.
 func submission(t *testing.T, handler func(w http.ResponseWriter, r *http.Request) error) Route {
 	return Route{Path: "/o/:id", Key: from("header", "Idempotency-Key"), Handler: handler,
 		Options: HTTPOptions{Options: Options{Locker: locktest.New(t), Replay: keep}}}
@@ -32,8 +32,8 @@ func withKey(key string, more ...string) http.Header {
 	return header
 }
 
-// The handler's answer is given again, and what belongs to a request or a connection is not.
-func whatIsKept(t *testing.T, h HTTP, proto string) {
+// The handler's response is replayed, without what belongs to one request or connection.
+func whatIsStored(t *testing.T, h HTTP, proto string) {
 	route := submission(t, func(w http.ResponseWriter, _ *http.Request) error {
 		header := w.Header()
 		header.Set("Location", "/orders/42")
@@ -172,8 +172,8 @@ func withoutBody(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// The work is done, so it is not done again; but nobody could read the rest of its answer.
-func brokenOff(t *testing.T, h HTTP, proto string) {
+// The work is done, so it is not repeated, but its truncated response is not replayed either.
+func truncatedResponse(t *testing.T, h HTTP, proto string) {
 	h.skipIfBuffered(t)
 	for i, sent := range []string{"", "half of it"} {
 		var runs atomic.Int32
@@ -194,7 +194,8 @@ func brokenOff(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// compressingAll stands for middlewares that compress whatever is written, and so make 23 bytes of none.
+// compressingAll stands for middlewares that compress every write, and so turn an empty body into
+// 23 bytes.
 type compressingAll struct {
 	http.ResponseWriter
 	t *testing.T
@@ -207,7 +208,7 @@ func (c compressingAll) Write(b []byte) (int, error) {
 	return c.ResponseWriter.Write(b)
 }
 
-// Compression belongs outside: then each client gets the answer as it can read it.
+// With compression outside the lock, each client gets the encoding that it accepts.
 func compressedOutside(t *testing.T, h HTTP, proto string) {
 	text := strings.Repeat("hello ", 100)
 	route := submission(t, func(w http.ResponseWriter, _ *http.Request) error {
@@ -245,7 +246,7 @@ func compressedOutside(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// What a handler compresses itself has no type that could be found in it.
+// The type of a body that the handler compressed is not sniffed.
 func compressedInside(t *testing.T, h HTTP, proto string) {
 	service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
 		w.Header().Set("Content-Encoding", "gzip")
@@ -262,7 +263,7 @@ func compressedInside(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// An answer is typed by what is written until it is first flushed.
+// The type is sniffed from what was written before the first flush.
 func typedAtTheFlush(t *testing.T, h HTTP, proto string) {
 	service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
 		_, _ = io.WriteString(w, "<")
@@ -278,7 +279,7 @@ func typedAtTheFlush(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// A lock that was lost is no success, whatever WithSuccess makes of a status that nobody has sent.
+// A lost lock is a failure, even if WithSuccess accepts the status that was never sent.
 func lostIsNoSuccess(t *testing.T, h HTTP, proto string) {
 	route := submission(t, func(w http.ResponseWriter, _ *http.Request) error { return core.ErrLost })
 	route.Options.Success = func(int) bool { return true }
@@ -290,11 +291,11 @@ func lostIsNoSuccess(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// Nor is a handler that breaks off with its client, and writes nothing.
-func goneIsNoSuccess(t *testing.T, h HTTP, proto string) {
+// A handler that stops when its client leaves, and writes nothing, has failed.
+func silentAfterDisconnect(t *testing.T, h HTTP, proto string) {
 	running := make(chan struct{}, 1)
 	options := HTTPOptions{Success: func(status int) bool { return status == http.StatusOK }, Options: Options{Locker: locktest.New(t),
-		Cooldown: time.Minute, Acquire: []core.Option{core.WithWait(2 * patience)}}}
+		Cooldown: time.Minute, Acquire: []core.Option{core.WithWait(2 * waitTimeout)}}}
 	service := h.start(t, proto, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: options,
 		Handler: func(w http.ResponseWriter, r *http.Request) error {
 			if !r.URL.Query().Has("slow") {
@@ -320,13 +321,13 @@ type compressing struct {
 	zipped *gzip.Writer
 }
 
-// Write counts more than it was given, as echo v4's Gzip does when it has held something back.
+// Write reports more bytes than it was given, as echo v4's Gzip does after buffering.
 func (c compressing) Write(b []byte) (int, error) {
 	n, err := c.zipped.Write(b)
 	return n + 1, err
 }
 
-// The same rule says for cooldowns and for answers what success is.
+// WithSuccess applies to replay as it does to cooldowns.
 func replaySuccess(t *testing.T, h HTTP, proto string) {
 	var runs atomic.Int32
 	route := submission(t, func(w http.ResponseWriter, r *http.Request) error {
@@ -354,7 +355,7 @@ func replaySuccess(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// A submission that finds its order busy has not been worked on, whatever WithSuccess makes of a 409: sent again, it is.
+// A submission whose order is busy has not been processed, even if WithSuccess accepts 409.
 func innerRefusal(t *testing.T, h HTTP, proto string) {
 	locks := locktest.New(t)
 	inner := Route{Method: http.MethodPost, Path: "/o/:id", Key: named("order", byParam("id")), Options: HTTPOptions{Options: Options{Locker: locks}},
@@ -383,8 +384,8 @@ func innerRefusal(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// What stands at the key and is no answer of this adapter's is not given to anybody.
-func completedByHand(t *testing.T, h HTTP, proto string) {
+// A stored result that is not an HTTP response is never sent.
+func foreignResult(t *testing.T, h HTTP, proto string) {
 	locks := locktest.New(t)
 	route := submission(t, nil)
 	route.Options.Locker = locks
@@ -401,7 +402,7 @@ func completedByHand(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// A handler that is detached does not hear that its client has gone, neither by its context nor by what it writes.
+// A detached handler learns of a disconnect neither from its context nor from its writes.
 func detached(t *testing.T, h HTTP, proto string) {
 	for name, options := range map[string]HTTPOptions{
 		"detached": {Detached: true},
@@ -451,8 +452,8 @@ func detached(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// Never an empty 200, which the client would take for success.
-func lostWithoutAWord(t *testing.T, h HTTP, proto string) {
+// The client would take an empty 200 for a success.
+func silentAfterLoss(t *testing.T, h HTTP, proto string) {
 	for _, options := range []Options{{}, {Cooldown: time.Minute}, {Replay: keep}} {
 		locks := locktest.New(t)
 		options.Locker = locks

@@ -24,7 +24,7 @@ func serverSentEvents(t *testing.T, h HTTP, proto string) {
 				w.(http.Flusher).Flush()
 				select {
 				case <-read:
-				case <-time.After(patience):
+				case <-time.After(waitTimeout):
 					t.Error("the event did not arrive before the handler's end")
 				}
 				_, _ = io.WriteString(w, "data: two\n\n")

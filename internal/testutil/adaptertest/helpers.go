@@ -13,7 +13,7 @@ import (
 
 func succeed(context.Context, string) error { return nil }
 
-// gate keeps handlers until it is opened.
+// gate blocks handlers until it is opened.
 type gate chan struct{}
 
 func newGate() gate { return make(gate) }
@@ -25,18 +25,18 @@ func (g gate) handle(runs *atomic.Int32) func(context.Context, string) error {
 		runs.Add(1)
 		select {
 		case <-g:
-		case <-time.After(patience):
+		case <-time.After(waitTimeout):
 		}
 		return nil
 	}
 }
 
-// refusing is a Locker that never has anything but err.
+// refusing returns a Locker that always fails with err.
 func refusing(err error) core.Locker {
 	return core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err })
 }
 
-// watchedLocker tells when an Acquire begins, and how the last one ended.
+// watchedLocker reports when each Acquire begins and how it ends.
 type watchedLocker struct {
 	core.Locker
 	calls chan struct{}
@@ -50,7 +50,7 @@ func (l *watchedLocker) Acquire(ctx context.Context, key string, opts ...core.Op
 	return lease, err
 }
 
-// left waits until the waiter has left the queue because its caller has gone.
+// left waits until the waiter has left the queue because its client disconnected.
 func (l *watchedLocker) left(t *testing.T) {
 	t.Helper()
 	select {
@@ -58,12 +58,12 @@ func (l *watchedLocker) left(t *testing.T) {
 		if !errors.Is(err, context.Canceled) {
 			t.Errorf("the waiter got %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		t.Error("the waiter is still in the queue")
 	}
 }
 
-// alwaysDegraded grants everything as if its store were away.
+// alwaysDegraded marks every grant as degraded, as a fallback does in an outage.
 type alwaysDegraded struct{ core.Backend }
 
 func (b alwaysDegraded) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
@@ -93,7 +93,7 @@ func release(t *testing.T, lease *core.Lease) {
 	}
 }
 
-// wantFree wants the key to be free soon: an answer can overtake the release that follows it.
+// wantFree waits until key is free, because a response may arrive before the release.
 func wantFree(t *testing.T, locks *core.Locks, key string) {
 	t.Helper()
 	eventually(t, key+" to be free", func() bool {
@@ -108,9 +108,9 @@ func wantFree(t *testing.T, locks *core.Locks, key string) {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !ok(); time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("waited in vain for %s", what)
+			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }
@@ -119,7 +119,7 @@ func wait(t *testing.T, done <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-done:
-	case <-time.After(patience):
-		t.Fatal("waited in vain")
+	case <-time.After(waitTimeout):
+		t.Fatal("timed out")
 	}
 }

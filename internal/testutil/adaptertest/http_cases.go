@@ -23,36 +23,36 @@ var httpCases = []struct {
 	run  func(t *testing.T, h HTTP, proto string)
 }{
 	{"keys", keys},
-	{"R6 R7 R28 unusable keys", unusableKeys},
-	{"R8 undeclared parameter", undeclared},
-	{"R8 no route matched", unmatched},
+	{"unusable keys", unusableKeys},
+	{"undeclared parameter", undeclared},
+	{"no route matched", unmatched},
 	{"levels", levels},
 	{"escaped paths", escapedPaths},
 	{"trailing slash", trailingSlash},
-	{"R9 handler changes the request", changedRequest},
-	{"R10 form fields stay", formStays},
-	{"bodies are given back whole", bodiesStay},
-	{"R11 body over the cap", overCap},
-	{"R13 R14 problems", problems},
-	{"R22 forged headers", forged},
-	{"R23 a client that goes away after it has sent a body", leavesQueueWithABody},
-	{"R26 names", names},
+	{"handler changes the request", changedRequest},
+	{"form fields stay", formStays},
+	{"bodies are restored", bodiesStay},
+	{"body over the cap", overCap},
+	{"problems", problems},
+	{"forged headers", forged},
+	{"a client that disconnects after it has sent a body", leavesQueueWithABody},
+	{"names", names},
 	{"skipper", skipper},
 	{"error handler", errorHandler},
-	{"replay: what is kept", whatIsKept},
+	{"replay: what is stored", whatIsStored},
 	{"replay: what is the same request", sameRequest},
 	{"replay: HEAD, and no body", withoutBody},
-	{"replay: an answer that breaks off", brokenOff},
+	{"replay: a truncated response", truncatedResponse},
 	{"replay: compressed outside", compressedOutside},
 	{"replay: compressed inside", compressedInside},
 	{"replay: typed at the flush", typedAtTheFlush},
 	{"replay: a lost lock is no success", lostIsNoSuccess},
 	{"replay: what success is", replaySuccess},
 	{"replay: the refusal of an inner lock is no success", innerRefusal},
-	{"a handler that breaks off with its client is no success", goneIsNoSuccess},
-	{"replay: a key that was completed by hand", completedByHand},
-	{"a detached handler writes to nobody", detached},
-	{"a handler that says nothing when its lock is lost", lostWithoutAWord},
+	{"a handler that stops with its client has failed", silentAfterDisconnect},
+	{"replay: a key that was completed with the core API", foreignResult},
+	{"a detached handler does not notice a disconnect", detached},
+	{"a handler that writes nothing when its lock is lost", silentAfterLoss},
 	{"what success is", successSet},
 	{"a cooldown around a router", cooldownAroundARouter},
 	{"the response ends after the release", responseEndsAfterRelease},
@@ -62,10 +62,10 @@ var httpCases = []struct {
 	{"replay: the handler sees its submission", handlerSeesSubmission},
 	{"replay: an error after the response", errorAfterResponse},
 	{"server-sent events", serverSentEvents},
-	{"R16 websocket", upgrade},
+	{"websocket", upgrade},
 }
 
-// recorder is a Locker that notes the keys it is asked for.
+// recorder is a Locker that records the keys it is asked for.
 type recorder struct {
 	core.Locker
 	mu   sync.Mutex
@@ -90,7 +90,7 @@ func (r *recorder) take() []string {
 
 func newRecorder(t *testing.T) *recorder { return &recorder{Locker: locktest.New(t)} }
 
-// start starts a service with the routes; where they say no more, they are a POST that succeeds.
+// start starts a service with routes. By default a route is a POST that succeeds.
 func (h HTTP) start(t *testing.T, proto string, routes ...Route) *service {
 	t.Helper()
 	for i := range routes {
@@ -397,7 +397,7 @@ func forged(t *testing.T, h HTTP, proto string) {
 	release(t, lease)
 }
 
-// Over HTTP/1 the server sees the client's end only when the body has been read.
+// Over HTTP/1 the server notices a disconnect only after the body has been read.
 func leavesQueueWithABody(t *testing.T, h HTTP, proto string) {
 	for name, c := range map[string]struct {
 		key    Key
@@ -409,7 +409,7 @@ func leavesQueueWithABody(t *testing.T, h HTTP, proto string) {
 			locks := locktest.New(t)
 			locker := &watchedLocker{Locker: locks, calls: make(chan struct{}, 1), errs: make(chan error, 1)}
 			service := h.start(t, proto, Route{Path: "/o/:id", Key: c.key,
-				Options: HTTPOptions{Options: Options{Locker: locker, Acquire: []core.Option{core.WithWait(2 * patience)}}}})
+				Options: HTTPOptions{Options: Options{Locker: locker, Acquire: []core.Option{core.WithWait(2 * waitTimeout)}}}})
 			held := "id:42"
 			if name == "read" {
 				held = core.JoinKey("id:42", "amount:1")
@@ -520,7 +520,8 @@ func successSet(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// A route can stand for a whole subtree, with a router further in. A payment does not keep out a cancellation there either.
+// A route may match a subtree that has its own router. A payment must not block a cancellation
+// there either.
 func cooldownAroundARouter(t *testing.T, h HTTP, proto string) {
 	service := h.start(t, proto, Route{Path: "/orders/*rest", Key: from("header", "Order"),
 		Options: HTTPOptions{Options: Options{Locker: locktest.New(t), Cooldown: time.Minute}}})

@@ -16,7 +16,8 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 )
 
-// RunSlow runs the cases of clients that keep a handler waiting for their body. They need no time and no network.
+// RunSlow runs the cases about clients that send their body slowly. They use a fake clock and no
+// network.
 func RunSlow(t *testing.T, h HTTP) {
 	t.Run("silent", func(t *testing.T) { silentClient(t, h) })
 	t.Run("slow", func(t *testing.T) { slowClient(t, h) })
@@ -24,7 +25,8 @@ func RunSlow(t *testing.T, h HTTP) {
 	t.Run("not reading", func(t *testing.T) { clientWhoDoesNotRead(t, h) })
 }
 
-// A client that does not read a long answer keeps the order locked until the server's WriteTimeout.
+// A client that does not read a long response keeps the order locked until the server's
+// WriteTimeout.
 func clientWhoDoesNotRead(t *testing.T, h HTTP) {
 	for _, http2 := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
@@ -118,7 +120,8 @@ func silentClient(t *testing.T, h HTTP) {
 	}
 }
 
-// Who is slow, but not silent, is served; and where the server has a limit of its own, or wants none, that counts.
+// A slow client that keeps sending is served. A server's own ReadTimeout, positive or negative,
+// takes precedence.
 func slowClient(t *testing.T, h HTTP) {
 	for name, c := range map[string]struct {
 		readTimeout, pause time.Duration
@@ -166,7 +169,7 @@ func slowClient(t *testing.T, h HTTP) {
 	}
 }
 
-// What a client has sent buys it no long silence; and a middleware that gives it 2 s for its body means it.
+// A large body does not buy a long silence, and a middleware's own read deadline of 2s applies.
 func silentAfterMuch(t *testing.T, h HTTP) {
 	for path, limit := range map[string]time.Duration{"/o/42": 30 * time.Second, "/o/42?limit": 2 * time.Second} {
 		for _, http2 := range []bool{false, true} {
@@ -202,7 +205,8 @@ func post42(t *testing.T, client *http.Client) int {
 	return res.StatusCode
 }
 
-// serveInMemory starts a server without a network, so that time is the test's, and returns a client of it.
+// serveInMemory starts a server without a network, so that it uses the fake clock, and returns its
+// client.
 func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handler http.HandlerFunc) *http.Client {
 	t.Helper()
 	var protocols http.Protocols
@@ -224,7 +228,8 @@ func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handle
 	return &http.Client{Transport: transport}
 }
 
-// readingFirst is a middleware that reads bodies, for a log or a signature, or sets them a limit, where the query asks for it.
+// readingFirst is a middleware that reads the body or sets a read deadline if the query asks for
+// it.
 func readingFirst(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("buffer") {
