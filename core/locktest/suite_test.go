@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"log/slog"
+	"sync"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -16,7 +17,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-var allBackends = flag.Bool("locktest.all", false, "run the suite on every backend, which takes minutes")
+var allBackends = flag.Bool("locktest.all", false, "run the suite on every backend")
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
@@ -24,7 +25,10 @@ func TestMain(m *testing.M) { leakcheck.Main(m) }
 type newBackend = func(t *testing.T) core.Backend
 
 func TestRun(t *testing.T) {
-	t.Parallel() // the suite mostly waits
+	// The suite mostly waits, so all backends run at once. t.Parallel would allow one per CPU.
+	var suites sync.WaitGroup
+	defer suites.Wait()
+
 	for _, c := range []struct {
 		name   string
 		always bool
@@ -40,12 +44,13 @@ func TestRun(t *testing.T) {
 		{"FallbackInOutage", false, func(*testing.T) newBackend { return fallbackInOutage }},
 		{"Minimal", false, inMemory(func() core.Backend { return minimal{core.Local()} })},
 	} {
-		t.Run(c.name, func(t *testing.T) {
-			if !c.always && !*allBackends {
-				t.Skip("needs -locktest.all")
-			}
-			t.Parallel()
-			locktest.Run(t, c.start(t))
+		suites.Go(func() {
+			t.Run(c.name, func(t *testing.T) {
+				if !c.always && !*allBackends {
+					t.Skip("needs -locktest.all")
+				}
+				locktest.Run(t, c.start(t))
+			})
 		})
 	}
 }
