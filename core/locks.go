@@ -51,7 +51,7 @@ type Locks struct {
 	lostInUse        int // awaited leases that are lost but not yet released
 	completions      int // completions that are being retried
 	rollbacks        int // rollbacks that are not finished
-	runningCallbacks int // goroutines that are in a Tracer or the logger
+	runningCallbacks int // deferred callbacks that have not returned
 
 	backendEvents eventQueue
 	breakers      map[string]Breaker
@@ -147,20 +147,14 @@ func (locks *Locks) afterUnlock(action func()) { locks.actions = append(locks.ac
 // notifyLocked defers a call of user code until mu is released.
 func (locks *Locks) notifyLocked(name string, fn func()) {
 	locks.callbacks = append(locks.callbacks, callback{name, fn})
+	locks.runningCallbacks++
 }
 
 // unlock releases mu and runs the deferred work. Each callback gets its own goroutine, because the
 // current one may be the timer's, the backend's, or that of an unrelated caller.
 func (locks *Locks) unlock() {
-	locks.runningCallbacks += len(locks.callbacks)
 	for _, c := range locks.unlockAndAct() {
-		go func() {
-			locks.guard.Call(c.name, c.fn)
-			locks.mu.Lock()
-			defer locks.unlock()
-			locks.runningCallbacks--
-			locks.changed.Broadcast()
-		}()
+		go locks.runCallback(c)
 	}
 }
 
@@ -168,8 +162,17 @@ func (locks *Locks) unlock() {
 // itself and in order, so that a call's own events are delivered before the call returns.
 func (locks *Locks) unlockAndNotify() {
 	for _, c := range locks.unlockAndAct() {
-		locks.guard.Call(c.name, c.fn)
+		locks.runCallback(c)
 	}
+}
+
+func (locks *Locks) runCallback(c callback) {
+	locks.guard.Call(c.name, c.fn)
+
+	locks.mu.Lock()
+	defer locks.unlock()
+	locks.runningCallbacks--
+	locks.changed.Broadcast()
 }
 
 // unlockAndAct releases mu, runs the deferred actions and returns the deferred callbacks. The

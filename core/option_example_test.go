@@ -129,3 +129,14 @@ func ExampleDefault() {
 	// <nil>
 	// order:42 <nil>
 }
+
+func ExampleNotAcquiredError_mismatch() {
+	locks, ctx := newLocal(), context.Background()
+	lease, _ := locks.Acquire(ctx, "submission:8e03", core.WithFingerprint("pay 5"))
+	defer lease.Release(ctx)
+
+	var busy *core.NotAcquiredError
+	_, err := locks.Acquire(ctx, "submission:8e03", core.WithFingerprint("pay 5000"))
+	fmt.Println(errors.As(err, &busy) && busy.Mismatch)
+	// Output: true
+}
