@@ -74,7 +74,7 @@ func isAny(err error, targets ...error) bool {
 
 // asBusy returns the *NotAcquiredError in err's chain, or nil.
 func asBusy(err error) *NotAcquiredError {
-	if busy, ok := err.(*NotAcquiredError); ok { // the usual case, without errors.As's allocation
+	if busy, ok := err.(*NotAcquiredError); ok { //nolint:errorlint // a fast path without errors.As's allocation
 		return busy
 	}
 	var busy *NotAcquiredError
