@@ -32,6 +32,7 @@ func (locks *Locks) Close(ctx context.Context) error {
 	locks.lockWhen(flushCtx, func() bool {
 		return len(locks.keys)+locks.rollbacks+locks.completions+locks.runningCallbacks == 0
 	})
+	locks.backendEvents.pending = nil // a slow Tracer does not get the rest after Close
 	locks.schedule.StopIfEmpty()
 	locks.unlock()
 

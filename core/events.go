@@ -79,17 +79,22 @@ func (locks *Locks) queueEventLocked(c callback) {
 }
 
 func (locks *Locks) deliverEvents() {
-	for {
-		locks.mu.Lock()
-		batch := locks.backendEvents.pending
-		locks.backendEvents = eventQueue{delivering: len(batch) > 0}
-		locks.unlock()
-		if len(batch) == 0 {
-			return
-		}
-
-		for _, c := range batch {
-			locks.guard.Call(c.name, c.fn)
-		}
+	for c, ok := locks.nextEvent(); ok; c, ok = locks.nextEvent() {
+		locks.guard.Call(c.name, c.fn)
 	}
+}
+
+// nextEvent removes the oldest event. If there is none, it ends the delivery and reports false.
+func (locks *Locks) nextEvent() (callback, bool) {
+	locks.mu.Lock()
+	defer locks.unlock()
+	q := &locks.backendEvents
+	if len(q.pending) == 0 {
+		*q = eventQueue{}
+		return callback{}, false
+	}
+
+	c := q.pending[0]
+	q.pending = q.pending[1:]
+	return c, true
 }
