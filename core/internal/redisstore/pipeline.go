@@ -33,6 +33,7 @@ var (
 type pipeline struct {
 	requests []*request
 	first    [1]*request // backs requests until a second one joins
+	secret   [1]secret   // saves an allocation if there is only one request
 
 	// Queueing. Guarded by node.mu.
 	ready chan struct{} // closed when the pipeline may be sent; nil unless its sender waits for that
@@ -85,7 +86,10 @@ func (p *pipeline) noteWrite() {
 // buildCommands returns the commands of all requests, and tells each request which are its own.
 func (p *pipeline) buildCommands() []redis.Cmder {
 	slices.SortStableFunc(p.requests, compareBatch)
-	secrets := make([]secret, len(p.requests))
+	secrets := p.secret[:]
+	if len(p.requests) > 1 {
+		secrets = make([]secret, len(p.requests))
+	}
 	for i, r := range p.requests {
 		secrets[i].value, secrets[i].pipeline = r.value, p
 		r.sent = &secrets[i]

@@ -155,6 +155,9 @@ func (rt *router) execute(r *request) error {
 		}
 		if isNonLocalKey(err) {
 			r.replyLost, err = true, errSlotMigrating // the script may have written before it failed
+			if rt.cluster != nil {
+				rt.cluster.reload() // on Valkey, a former master fails in the same way
+			}
 		}
 
 		if err == nil || hasErrorPrefix(err, replyNoScript) {

@@ -115,7 +115,8 @@ end
 -- stale, so it must not report that a hold has ended. The write changes nothing.
 local function requireMaster()
   local reply = try('ZREM', lock, 'latchkit~absent')
-  if type(reply) == 'table' and match(reply.err, 'READONLY') then
+  local err = type(reply) == 'table' and reply.err or ''
+  if match(err, 'READONLY') or match(err, 'non local key') then -- the latter on a Valkey Cluster
     call('ZREM', lock, 'latchkit~absent')
   end
 end
