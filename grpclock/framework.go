@@ -23,7 +23,16 @@ var framework = &rpc.Framework{
 		return metadata.ValueFromIncomingContext(ctx, name), nil
 	},
 	ClientDeadline: clientDeadline,
-	Status:         func(err error) *spb.Status { return status.Convert(err).Proto() },
+	Status:         statusOf,
+}
+
+// statusOf returns the status that grpc-go sends for a handler's error.
+func statusOf(err error) *spb.Status {
+	st, ok := status.FromError(err)
+	if !ok {
+		st = status.FromContextError(err)
+	}
+	return st.Proto()
 }
 
 // clientDeadline returns the deadline of ctx if it is the client's timeout. grpc-go puts that on the

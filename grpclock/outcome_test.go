@@ -158,6 +158,53 @@ func TestWithReplay_Metadata(t *testing.T) {
 	}
 }
 
+// An outer interceptor that has given up on the handler may set metadata while the handler still runs.
+func TestWithReplay_OmitsLateMetadataOfOuterInterceptor(t *testing.T) {
+	t.Parallel()
+	started, finish := make(chan struct{}), make(chan struct{})
+	var calls atomic.Int32
+	giveUp := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+		if calls.Add(1) > 1 {
+			return h(ctx, req)
+		}
+		go func() { _, _ = h(ctx, req) }()
+		<-started
+		_ = grpc.SetTrailer(ctx, metadata.Pairs("timed-out", "true"))
+		return nil, status.Error(codes.DeadlineExceeded, "timeout")
+	}
+	s := startServer(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+		close(started)
+		<-finish
+		return grpc.SetTrailer(ctx, metadata.Pairs("receipt", "7"))
+	}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(giveUp, grpclock.UnaryServerInterceptor(byOrder,
+		grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), grpclock.WithAcquire(core.WithWait(5*time.Second))))})
+
+	wantStatus(t, s.call(t.Context(), methodPay, order("42")), codes.DeadlineExceeded, "")
+	close(finish)
+
+	var trailer metadata.MD
+	wantStatus(t, s.call(t.Context(), methodPay, order("42"), grpc.Trailer(&trailer)), codes.OK, "")
+	if want := metadata.Pairs("receipt", "7"); !reflect.DeepEqual(trailer, want) {
+		t.Errorf("trailer is %v, want %v", trailer, want)
+	}
+}
+
+// grpc-go gives the errors of package context their own codes, and so must a replay.
+func TestWithReplay_AcceptedContextError(t *testing.T) {
+	t.Parallel()
+	for code, cause := range map[codes.Code]error{codes.DeadlineExceeded: context.DeadlineExceeded, codes.Canceled: context.Canceled} {
+		s := startShop(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { return fmt.Errorf("provider: %w", cause) }},
+			byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), grpclock.WithAcquire(core.WithWait(5*time.Second)),
+			grpclock.WithSuccess(func(context.Context, any, error) bool { return true }))
+
+		for _, wantReplay := range []bool{false, true} {
+			if _, replayed, err := s.ask(t.Context(), methodPay, order("42")); status.Code(err) != code || replayed != wantReplay {
+				t.Errorf("got %v, replayed %v; want %v, replayed %v", err, replayed, code, wantReplay)
+			}
+		}
+	}
+}
+
 func TestErrMismatch_IsRejectedAndNotStored(t *testing.T) {
 	t.Parallel()
 	mismatch := fmt.Errorf("charge: %w", admit.ErrMismatch)

@@ -3,6 +3,7 @@ package grpclock
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -46,6 +47,10 @@ type metadataRecorder struct {
 	// The metadata that outer interceptors had set in native.
 	outerHeader, outerTrailer metadata.MD
 
+	// exposed is set once the handler has obtained native. Only then is native read back: an outer
+	// interceptor that has given up on the handler may be writing to it, and grpc-go offers no lock.
+	exposed atomic.Bool
+
 	// The handler's metadata that cannot be read back from native.
 	mu              sync.Mutex
 	header, trailer metadata.MD
@@ -83,9 +88,13 @@ func (c *recorderContext) Value(key any) any {
 	}
 
 	value := c.Context.Value(key)
-	if _, isTransport := value.(grpc.ServerTransportStream); isTransport && c.recorder.standsIn() {
+	if _, isTransport := value.(grpc.ServerTransportStream); !isTransport {
+		return value
+	}
+	if c.recorder.standsIn() {
 		return c.recorder
 	}
+	c.recorder.exposed.Store(true)
 	return value
 }
 
@@ -127,7 +136,7 @@ func (r *metadataRecorder) record(recorded *metadata.MD, md metadata.MD, set fun
 // added returns the metadata that the handler has set, or false if it cannot be determined.
 func (r *metadataRecorder) added() (header, trailer metadata.MD, ok bool) {
 	headerOK, trailerOK := true, true
-	if r.native != nil {
+	if r.native != nil && r.exposed.Load() {
 		all, _ := r.native.Header()
 		header, headerOK = rpc.Added(r.outerHeader, all)
 		trailer, trailerOK = rpc.Added(r.outerTrailer, r.native.Trailer())
