@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
+	"net/http"
+	"slices"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -497,4 +500,31 @@ func ExampleWithoutFingerprint() {
 	// Output:
 	// OK []
 	// OK [true]
+}
+
+// frameworkHeader stands for the response headers of a framework such as kratos.
+type frameworkHeader struct{ http.Header }
+
+func (h frameworkHeader) Keys() []string { return slices.Collect(maps.Keys(h.Header)) }
+
+// A framework's own response headers are replayed too.
+func ExampleContextWithReplyHeader() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
+		grpclock.WithReplay(24*time.Hour), grpclock.WithAcquire(core.WithWait(time.Second)))
+
+	for range 2 {
+		header := frameworkHeader{http.Header{}}
+		ctx := grpclock.ContextWithReplyHeader(context.Background(), header)
+		_, err := intercept(ctx, wrapperspb.String("8e03"), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"},
+			func(context.Context, any) (any, error) {
+				header.Set("Location", "/payments/7")
+				return wrapperspb.String("paid"), nil
+			})
+		fmt.Println(header.Header, err)
+	}
+	// Output:
+	// map[Location:[/payments/7]] <nil>
+	// map[Idempotency-Replayed:[true] Location:[/payments/7]] <nil>
 }

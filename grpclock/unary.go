@@ -45,6 +45,9 @@ type unaryCall struct {
 	recorder *metadataRecorder // nil unless the server outlives its clients
 	resp     any
 	err      error
+
+	replyHeader      ReplyHeader // nil unless responses are stored and the context has one
+	outerReplyHeader metadata.MD // its values before the handler ran
 }
 
 func (c *unaryCall) Handle(ctx context.Context) (any, error) {
@@ -52,16 +55,33 @@ func (c *unaryCall) Handle(ctx context.Context) (any, error) {
 		c.recorder = newMetadataRecorder(ctx)
 		ctx = c.recorder.install(ctx)
 	}
+	if c.server.Replays() {
+		c.replyHeader = replyHeaderOf(ctx)
+		c.outerReplyHeader = copyReplyHeader(c.replyHeader)
+	}
+
 	c.resp, c.err = c.handler(ctx, c.req)
 	return c.resp, c.err
 }
 
-func (c *unaryCall) Metadata() (header, trailer rpc.Metadata, ok bool) { return c.recorder.added() }
+func (c *unaryCall) Metadata() (header, trailer rpc.Metadata, ok bool) {
+	header, trailer, ok = c.recorder.added()
+	if !ok || c.replyHeader == nil {
+		return header, trailer, ok
+	}
+
+	added, ok := rpc.Added(c.outerReplyHeader, copyReplyHeader(c.replyHeader))
+	return metadata.Join(header, added), trailer, ok
+}
 
 // replay returns a stored response as the result of the call.
 func replay(ctx context.Context, stored *rpc.Response) (any, error) {
-	// These fail only if there is no client to receive the metadata.
-	_ = grpc.SetHeader(ctx, stored.Header)
+	// SetHeader and SetTrailer fail only if there is no gRPC client to receive the metadata.
+	if header := replyHeaderOf(ctx); header != nil {
+		addReplyHeader(header, stored.Header)
+	} else {
+		_ = grpc.SetHeader(ctx, stored.Header)
+	}
 	_ = grpc.SetTrailer(ctx, stored.Trailer)
 
 	if stored.Status != nil {
