@@ -98,7 +98,8 @@ func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegrad
 
 // WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default
 // only OK does. success receives what the handler returned, with a nil resp for streams.
-// grpc.Method(ctx) names the method.
+// grpc.Method(ctx) names the method. For a stream that failed only because its response did not
+// reach the client, err is nil.
 func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Option {
 	return newOption(rpc.WithSuccess(success))
 }

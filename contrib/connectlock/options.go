@@ -103,6 +103,7 @@ func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegrad
 
 // WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default
 // only OK does. success receives the handler's response message and error. resp is nil for streams.
+// For a stream that failed only because its response did not reach the client, err is nil.
 func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Option {
 	return newOption(rpc.WithSuccess(success))
 }
