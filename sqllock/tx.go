@@ -1,6 +1,7 @@
 package sqllock
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -24,7 +25,7 @@ type Tx struct {
 // transaction proves nothing.
 type SQLTx interface {
 	ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 	Rollback() error
 }
 
@@ -93,11 +94,35 @@ func (c sqlConn) exec(ctx context.Context, query string, args ...any) (int64, er
 	return result.RowsAffected()
 }
 
+// queryRow avoids QueryRowContext. With GORM's PrepareStmt, that method drops the error of a failed
+// prepare and returns a Row whose Scan panics.
 func (c sqlConn) queryRow(ctx context.Context, query string, args ...any) scanner {
-	return c.tx.QueryRowContext(ctx, query, args...)
+	rows, err := c.tx.QueryContext(ctx, query, args...)
+	return firstRow{rows, err}
 }
 
 func (c sqlConn) rollback(context.Context) error { return c.tx.Rollback() }
+
+// firstRow does what a [sql.Row] does.
+type firstRow struct {
+	rows *sql.Rows
+	err  error
+}
+
+func (r firstRow) Scan(dest ...any) error {
+	if r.err != nil {
+		return r.err
+	}
+	defer r.rows.Close()
+
+	if !r.rows.Next() {
+		return cmp.Or(r.rows.Err(), sql.ErrNoRows)
+	}
+	if err := r.rows.Scan(dest...); err != nil {
+		return err
+	}
+	return r.rows.Close() // a statement can still fail after its first row
+}
 
 type pgxConn[Tag interface{ RowsAffected() int64 }, Row scanner] struct {
 	tx interface {

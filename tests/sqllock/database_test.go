@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5"
@@ -28,9 +29,9 @@ import (
 
 // clients are the ways in which the tests reach each database.
 var clients = map[string][]string{
-	"postgres":  {"sql", "pgx", "gorm"},
+	"postgres":  {"sql", "pgx", "gorm", "gorm-prepared"},
 	"pgbouncer": {"sql", "pgx"},
-	"mariadb":   {"sql", "gorm"},
+	"mariadb":   {"sql", "gorm", "gorm-prepared"},
 	"sqlite":    {"sql"},
 }
 
@@ -168,7 +169,11 @@ func (db *database) through(client string) *database {
 	case "pgx":
 		db.usePgx()
 	case "gorm":
-		db.useGORM()
+		db.useGORM(&gorm.Config{Logger: logger.Discard})
+	case "gorm-prepared":
+		// With any other TTL, GORM's statement cache starts a goroutine that never exits.
+		const noEviction = 10 * 365 * 24 * time.Hour
+		db.useGORM(&gorm.Config{Logger: logger.Discard, PrepareStmt: true, PrepareStmtTTL: noEviction})
 	}
 	return db
 }
@@ -203,12 +208,12 @@ func (db *database) usePgx() {
 	}
 }
 
-func (db *database) useGORM() {
+func (db *database) useGORM(config *gorm.Config) {
 	dialector := gormpostgres.New(gormpostgres.Config{Conn: db.DB})
 	if db.dialect == sqllock.MySQL {
 		dialector = gormmysql.New(gormmysql.Config{Conn: db.DB})
 	}
-	orm, err := gorm.Open(dialector, &gorm.Config{Logger: logger.Discard})
+	orm, err := gorm.Open(dialector, config)
 	must(db.t, err)
 
 	db.beginTx = func(ctx context.Context, level sql.IsolationLevel) (*transaction, error) {

@@ -414,10 +414,10 @@ type sweepingTx struct {
 	beforeQuery func()
 }
 
-func (tx *sweepingTx) QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row {
+func (tx *sweepingTx) QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error) {
 	tx.beforeQuery()
 	tx.beforeQuery = func() {}
-	return tx.Tx.QueryRowContext(ctx, query, args...)
+	return tx.Tx.QueryContext(ctx, query, args...)
 }
 
 func TestOnce_RecordIsSweptWhileItIsRead(t *testing.T) {
