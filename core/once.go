@@ -20,8 +20,9 @@ import (
 // only the outermost lease decides how the hold ends.
 //
 // The value is stored as JSON, and the first caller gets the decoded value too, so that all callers
-// see the same. Fields tagged `json:"-"` are left out, and the contents of an interface come back
-// in JSON's generic types. Any other change is an error:
+// see the same. Fields tagged `json:"-"` are left out, a type with its own MarshalJSON or
+// MarshalText keeps what that method writes, and the contents of an interface come back in JSON's
+// generic types. Any other change is an error:
 //
 //   - A T that JSON cannot carry, such as a struct without exported fields, is [ErrInvalidOption]
 //     before fn runs.

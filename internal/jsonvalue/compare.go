@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 )
 
@@ -50,7 +51,9 @@ func compare(before, after reflect.Value) *change {
 		return compare(before.Elem(), after.Elem())
 	}
 	if marshalsItself(before) {
-		return changedIf(!bytes.Equal(marshal(before), marshal(after)))
+		// omitzero leaves out a zero time in any location.
+		bothZeroTimes := isZeroTime(before) && isZeroTime(after)
+		return changedIf(!bothZeroTimes && !bytes.Equal(marshal(before), marshal(after)))
 	}
 
 	switch before.Kind() {
@@ -82,11 +85,31 @@ func compareStructs(before, after reflect.Value) *change {
 			if c := compare(b, a); c != nil {
 				return c.under("." + f.Name)
 			}
-		case !b.IsZero() && a.IsZero(): // if a is set, the type's UnmarshalJSON has restored it
+		case !isEmpty(b) && !isRestored(b, a):
 			return &change{"." + f.Name, "the field is not exported; export it, or tag it `json:\"-\"` to leave it out"}
 		}
 	}
 	return nil
+}
+
+func isEmpty(v reflect.Value) bool {
+	if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
+		return v.Len() == 0
+	}
+	return v.IsZero()
+}
+
+// isRestored reports whether an UnmarshalJSON method has given an unexported field its value back.
+// Only numbers and strings are compared, because other values may have cycles or several forms.
+func isRestored(before, after reflect.Value) bool {
+	if before.CanInt() || before.CanUint() || before.CanFloat() || before.Kind() == reflect.String {
+		return before.Equal(after)
+	}
+	return !isEmpty(after)
+}
+
+func isZeroTime(v reflect.Value) bool {
+	return v.Type() == reflect.TypeFor[time.Time]() && v.Interface().(time.Time).IsZero()
 }
 
 func compareLists(before, after reflect.Value) *change {
@@ -149,14 +172,33 @@ func compareInterfaces(before, after reflect.Value) *change {
 		return nil
 	}
 
-	// The generic form has all that the JSON has: Decode checks its numbers. What remains is whether
-	// the JSON has all that the value had.
+	data := marshal(before)
+	if c := compareWithJSON(data, after); c != nil {
+		return c
+	}
+
+	// after has all that the JSON has. What remains is whether the JSON has all that the value had.
 	twin := reflect.New(before.Type())
-	if err := json.Unmarshal(marshal(before), twin.Interface()); err != nil {
+	if err := json.Unmarshal(data, twin.Interface()); err != nil {
 		// A type that can only be written has chosen its JSON form, and that form is what comes back.
 		return changedIf(!marshals(before.Type()))
 	}
 	return compare(before, twin.Elem())
+}
+
+// compareWithJSON compares the contents of an interface with the JSON that they were decoded from.
+// Decode's own check cannot do that below an UnmarshalJSON method, which ignores UseNumber.
+func compareWithJSON(data []byte, after reflect.Value) *change {
+	var generic any
+	if err := unmarshalExact(data, &generic); err != nil || generic == nil {
+		return changedIf(!isNull(after))
+	}
+
+	exact := reflect.ValueOf(generic)
+	if exact.Type() == after.Type() || exact.Type() == numberType && after.CanFloat() {
+		return compareInterfaces(exact, after)
+	}
+	return changedIf(!bytes.Equal(data, marshal(after))) // the method has chosen a type of its own
 }
 
 // isExact reports whether f stands for the JSON number text. An integer must equal f. A fraction
@@ -184,16 +226,31 @@ func marshalsItself(v reflect.Value) bool {
 		return true
 	}
 
-	// A method promoted from an embedded field, as from time.Time, drops the other fields.
-	for _, f := range fieldsOf(t) {
+	// A method promoted from an embedded field, as from time.Time, drops the other fields. It is
+	// promoted even if that field is unexported or tagged `json:"-"`.
+	for i := range t.NumField() {
+		f := t.Field(i)
 		if !f.Anonymous || !marshals(f.Type) && !marshals(reflect.PointerTo(f.Type)) {
 			continue
 		}
-		if embedded := v.Field(f.Index[0]); embedded.CanInterface() && bytes.Equal(marshal(embedded), marshal(v)) {
+		if bytes.Equal(marshal(readableField(v, i)), marshal(v)) {
 			return false
 		}
 	}
 	return true
+}
+
+// readableField returns field i of the struct v in a form that allows Interface, even if the field
+// is unexported.
+func readableField(v reflect.Value, i int) reflect.Value {
+	f := v.Field(i)
+	if f.CanInterface() {
+		return f
+	}
+
+	clone := reflect.New(v.Type()).Elem()
+	clone.Set(v)
+	return reflect.NewAt(f.Type(), clone.Field(i).Addr().UnsafePointer()).Elem()
 }
 
 // isNull reports whether v is written as null, as a nil slice or an unset nullable type is.

@@ -18,6 +18,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime"
 	"strings"
 )
 
@@ -26,9 +27,17 @@ import (
 func Check[T any]() error { return infoOf(reflect.TypeFor[T]()).err }
 
 // Encode returns v as JSON, and the value that [Decode] returns for that JSON. It returns an error
-// if that value differs from v.
+// if that value differs from v, or if a method of v panics.
 func Encode[T any](v T) (data []byte, decoded T, err error) {
 	var zero T
+
+	// The work that produced v is done. After a panic core.Once would free its key and run it again.
+	defer func() {
+		if p := recover(); p != nil {
+			data, decoded = nil, zero
+			err = fmt.Errorf("JSON cannot carry this %v: panic: %s", reflect.TypeFor[T](), describePanic(p))
+		}
+	}()
 
 	// Marshal through a pointer, so that methods with pointer receivers are found.
 	data, err = json.Marshal(&v)
@@ -61,15 +70,29 @@ func Decode[T any](data []byte) (T, error) {
 	// A number in an interface has become a float64. Decode again with the digits kept, to see
 	// whether any were lost.
 	var exact T
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	if err := decoder.Decode(&exact); err != nil {
+	if err := unmarshalExact(data, &exact); err != nil {
 		return zero, &decodeError{t, err}
 	}
 	if c := compare(reflect.ValueOf(&exact).Elem(), reflect.ValueOf(&value).Elem()); c != nil {
 		return zero, c.errorIn(t)
 	}
 	return value, nil
+}
+
+// unmarshalExact is json.Unmarshal, except that a number in an interface becomes a json.Number.
+func unmarshalExact(data []byte, target any) error {
+	decoder := json.NewDecoder(bytes.NewReader(data))
+	decoder.UseNumber()
+	return decoder.Decode(target)
+}
+
+// describePanic returns the text of a runtime error. Of any other panic it returns only the type,
+// because the text may quote the value.
+func describePanic(p any) string {
+	if err, ok := p.(runtime.Error); ok {
+		return err.Error()
+	}
+	return fmt.Sprintf("a value of type %T", p)
 }
 
 // decodeError wraps an error of json.Unmarshal, whose own text may quote the value.

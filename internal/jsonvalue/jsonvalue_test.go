@@ -7,6 +7,7 @@ import (
 	"math/big"
 	"net/netip"
 	"reflect"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -148,6 +149,79 @@ func TestEncode_ReportsChanges(t *testing.T) {
 	refused(t, ambiguous{left{4711}, right{1}}, ".left.ID")
 	refused(t, writeOnly{4711}, "another value")
 	refused(t, math.NaN(), "NaN")
+}
+
+type (
+	stamp  struct{ time.Time }
+	status int
+)
+
+func (s status) MarshalText() ([]byte, error) { return []byte(strconv.Itoa(int(s))), nil }
+
+func (s *status) UnmarshalText(text []byte) error {
+	n, err := strconv.Atoi(string(text))
+	*s = status(n)
+	return err
+}
+
+// A method that is promoted from an embedded field writes that field alone.
+func TestEncode_PromotedMarshaler(t *testing.T) {
+	type stamped struct {
+		stamp
+		Cents int
+	}
+	type withStatus struct {
+		status
+		Cents int
+	}
+	type tagged struct {
+		time.Time `json:"-"`
+		Cents     int
+	}
+	noon := time.Date(2025, 1, 2, 12, 0, 0, 0, time.UTC)
+
+	refused(t, stamped{stamp{noon}, 4711}, ".Cents")
+	refused(t, map[string]stamped{"a": {stamp{noon}, 4711}}, ".Cents")
+	refused(t, withStatus{1, 4711}, ".Cents")
+	refused(t, tagged{noon, 4711}, ".Cents")
+
+	unchanged(t, struct{ stamp }{stamp{noon}})
+	unchanged(t, struct{ status }{1})
+}
+
+// event decodes itself in the usual way, which a json.Decoder's UseNumber does not reach.
+type event struct {
+	Data    any
+	version int
+}
+
+func (e *event) UnmarshalJSON(data []byte) error {
+	type plain event
+	e.version = 1
+	return json.Unmarshal(data, (*plain)(e))
+}
+
+func TestEncode_OwnUnmarshaler(t *testing.T) {
+	refused(t, event{Data: 700000000000004711}, "loses digits")
+	refused(t, event{Data: []int64{700000000000004711}}, "loses digits")
+	refused(t, event{version: 4711}, ".version")
+
+	survives(t, event{map[string]int{"id": 7}, 1}, event{map[string]any{"id": 7.0}, 1})
+}
+
+func TestEncode_EmptyIsNoData(t *testing.T) {
+	type order struct {
+		PaidAt time.Time `json:",omitzero"`
+		index  map[string]int
+		events []string
+	}
+	never := time.Time{}.In(time.FixedZone("", 3600)) // as database drivers return it
+	survives(t, order{never, map[string]int{}, []string{}}, order{})
+}
+
+func TestEncode_MarshalerPanics(t *testing.T) {
+	type deadline struct{ *time.Time }
+	refused(t, []deadline{{}}, "panic")
 }
 
 func TestDecode_ReportsChanges(t *testing.T) {
