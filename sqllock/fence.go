@@ -22,7 +22,10 @@ const fenceKeep = 31 * 24 * time.Hour
 // holder changes before Fence returns, and in MySQL it fixes the snapshot of all later reads.
 //
 // Fence does not deduplicate, because a retry holds a new lease with a greater token; use [Once].
-// The row is named by the lease's key without the prefix of its [core.Locks].
+//
+// The row is named by the lease's key without the prefix of its [core.Locks], so pass the lease on
+// the resource that the transaction changes. [core.FromContext] returns the innermost lease: if that
+// is the one on an idempotency key, Fence succeeds and protects nothing.
 //
 // Any error rolls tx back:
 //

@@ -22,7 +22,8 @@ const maxClaims = 3
 // waits for it to end. The caller commits tx.
 //
 // fn must do its work in tx, and must not commit or roll back. Its value is stored as JSON of up to
-// 16 MiB, and the first caller gets the decoded value too, so that all callers get the same.
+// 16 MiB, by the rules of [core.Once]. The first caller gets the decoded value too, so that all
+// callers get the same.
 //
 // Once works at every isolation level, and needs neither a lease nor Redis.
 //
@@ -36,6 +37,8 @@ const maxClaims = 3
 //     the same key.
 //
 // A recorded value that no longer decodes as a T is an error too. It never causes a second run.
+// As usual in JSON, a field that was added or renamed since the value was recorded is left zero
+// without an error.
 func Once[T any](ctx context.Context, tx Tx, s Submission, fn func() (T, error)) (T, error) {
 	var value T
 	err := tx.run(ctx, func(stmts *statements) error {

@@ -44,9 +44,14 @@ func SubmissionOf(ctx context.Context) Submission {
 }
 
 func (s Submission) validate() error {
+	if s == (Submission{}) {
+		return fmt.Errorf("%w: %w: the Submission is empty: SubmissionOf needs a route with WithReplay, and the request's context (in gin, c.Request.Context())",
+			core.ErrInvalidKey, core.ErrInvalidOption)
+	}
+
 	var keyErr, keepErr error
 	if s.Key == "" {
-		keyErr = fmt.Errorf("%w: Submission.Key is empty (SubmissionOf needs a route with WithReplay)", core.ErrInvalidKey)
+		keyErr = fmt.Errorf("%w: Submission.Key is empty", core.ErrInvalidKey)
 	}
 	if s.Keep < minKeep {
 		keepErr = fmt.Errorf("%w: Submission.Keep is %v: must be %v or more", core.ErrInvalidOption, s.Keep, minKeep)

@@ -102,7 +102,7 @@ type decodeError struct {
 }
 
 func (e *decodeError) Error() string {
-	text := fmt.Sprintf("the JSON does not decode as a %v", e.target)
+	text := fmt.Sprintf("the JSON does not decode as type %v", e.target)
 
 	var mismatch *json.UnmarshalTypeError
 	if !errors.As(e.err, &mismatch) {
@@ -110,7 +110,7 @@ func (e *decodeError) Error() string {
 	}
 
 	kind, _, _ := strings.Cut(mismatch.Value, " ") // "number 300" has the value after the kind
-	text += fmt.Sprintf(": a JSON %s does not fit a %v", kind, mismatch.Type)
+	text += fmt.Sprintf(": type %v cannot hold this JSON %s", mismatch.Type, kind)
 	if mismatch.Field != "" {
 		text += " in field " + mismatch.Field
 	}

@@ -99,7 +99,7 @@ func (w *typeWalker) walkFields(p position) {
 // reject records the first part that JSON cannot carry, unless values can leave it out.
 func (w *typeWalker) reject(p position, why string) {
 	if w.err == nil && !p.omitted {
-		w.err = fmt.Errorf("JSON cannot carry a %v%s", p.t, why)
+		w.err = fmt.Errorf("JSON cannot carry type %v%s", p.t, why)
 	}
 }
 

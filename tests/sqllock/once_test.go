@@ -260,7 +260,7 @@ func TestOnce_BadInputCommitsNothing(t *testing.T) {
 		text string
 	}{
 		{onceOf(submission(""), 1), core.ErrInvalidKey, "Key is empty"},
-		{onceOf(sqllock.SubmissionOf(context.Background()), 1), core.ErrInvalidOption, "WithReplay"},
+		{onceOf(sqllock.SubmissionOf(context.Background()), 1), core.ErrInvalidOption, "WithReplay, and the request's context"},
 		{onceOf(sqllock.Submission{Key: "a", Keep: 999 * time.Millisecond}, 1), core.ErrInvalidOption, "999ms: must be 1s or more"},
 		{onceOf(sqllock.Submission{Key: "a", Keep: -time.Hour}, 1), core.ErrInvalidOption, "must be 1s or more"},
 		{onceOf(submission("a"), make(chan int)), core.ErrInvalidOption, "chan int"},
