@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
+	"math"
 	"net/http"
 	"os"
 
@@ -33,6 +34,9 @@ func BodyHash(r *http.Request) (string, error) {
 // from the start, also after an error. A second call does not read again.
 func Body(r *http.Request) ([]byte, error) {
 	if r.Body == nil || r.Body == http.NoBody {
+		if r.ContentLength > 0 {
+			return nil, errBodyConsumed
+		}
 		return nil, nil
 	}
 
@@ -113,7 +117,7 @@ func (b *bufferedBody) Read(p []byte) (int, error) {
 
 	n := copy(p, b.unread)
 	if b.unread = b.unread[n:]; len(b.unread) == 0 {
-		b.reservation.release()
+		b.reservation.releaseAfterRead()
 	}
 	return n, nil
 }
@@ -209,13 +213,13 @@ func (scope *bodyScope) readAll(source io.Reader, announced int64) (data []byte,
 // body needs, so that the read that reports the end has room.
 func nextBufferSize(current, announced, limit int64) int64 {
 	if current > announced || announced == 0 { // The length is unknown, or a middleware changed the body.
-		return min(max(2*current, bytes.MinRead), limit) + 1
+		return min(max(2*(current-1), bytes.MinRead), limit) + 1
 	}
 
 	// Content-Length is believed in steps, so that a client cannot reserve much memory by sending
 	// nothing. The steps are so large that the smaller buffers add less than 2 %.
 	const step = 64
-	size := announced + 1
+	size := min(announced, math.MaxInt64-1) + 1
 	for size > smallBody && size/step > current {
 		size /= step
 	}

@@ -39,6 +39,10 @@ func bodyBudgetLimit() int64 {
 type reservation struct {
 	size atomic.Int64 // atomic because any goroutine may finish reading the body
 
+	// isReadingKey is set while the user's key functions run. One of them may read the whole body,
+	// which stays in memory nevertheless.
+	isReadingKey atomic.Bool
+
 	// isOptional is set when the request can do without a buffer. It then uses only the first half
 	// of the budget, and leaves the rest to requests that would otherwise be rejected.
 	isOptional bool
@@ -84,6 +88,13 @@ func (res *reservation) release() {
 	}
 	if size := res.size.Swap(0); size > 0 {
 		bodyBudget.used.Add(-size)
+	}
+}
+
+// releaseAfterRead is called when the body has been read to its end.
+func (res *reservation) releaseAfterRead() {
+	if res != nil && !res.isReadingKey.Load() {
+		res.release()
 	}
 }
 

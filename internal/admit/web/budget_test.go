@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"io"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -107,4 +108,39 @@ func TestBudget_ReleasedWhenAKeyFunctionPanics(t *testing.T) {
 			panic(err)
 		}))
 	})
+}
+
+func TestBudget_HeldWhenAKeyFunctionReads(t *testing.T) {
+	setBudget(t, DefaultBodyBudget)
+	r, _ := uploadRequest(1 << 20)
+
+	// With gin and replay the body is buffered first, and a key function may then bind it.
+	_, err := read(t, withReplay(), r, keyReader(func() (string, error) {
+		err := BufferBody(r)
+		_, _ = io.Copy(io.Discard, r.Body)
+		return "k", err
+	}))
+	if used := bodyBudget.used.Load(); used != 1<<20 || err != nil {
+		t.Errorf("%d bytes are reserved while the request waits; %v", used, err)
+	}
+}
+
+func TestBudget_SmallChunkedBodyIsNotCounted(t *testing.T) {
+	setBudget(t, 1)
+	large, _ := uploadRequest(1 << 20)
+	small, _ := uploadRequest(smallBody)
+	small.ContentLength = -1
+	for _, r := range []*http.Request{large, small} {
+		if _, err := read(t, withReplay(), r, constantKey); err != nil {
+			t.Errorf("length %d: %v", r.ContentLength, err)
+		}
+	}
+}
+
+func TestBody_LargestAnnouncedLength(t *testing.T) {
+	r, _ := uploadRequest(1)
+	r.ContentLength = math.MaxInt64
+	if _, err := read(t, withMaxBody(math.MaxInt64), r, constantKey); err != nil {
+		t.Error(err)
+	}
 }

@@ -26,31 +26,44 @@ func isRemainder(body io.Reader, data []byte, announced int64) bool {
 	if int64(len(data)) >= announced {
 		return false
 	}
-	return len(bytes.TrimSpace(data)) == 0 || serverBody(body).IsValid()
+	return len(bytes.TrimSpace(data)) == 0 || eofFlag(body).IsValid()
 }
 
 // hasReportedEOF reports whether body is known to have been read to its end already.
 //
 // An empty body of unknown length is legitimate, and net/http has no API that tells it from a
-// consumed one. So this looks at the flag that its HTTP/1 and HTTP/2 bodies keep, and reports false
-// if there is none. TestFingerprint_ConsumedBody notices if a Go release renames the flag.
+// consumed one: every Read of either returns io.EOF. So this looks at the flag that its HTTP/1 and
+// HTTP/2 bodies keep, and reports false if there is none. TestFingerprint_ConsumedBody notices if a
+// Go release renames the flag.
 func hasReportedEOF(body io.Reader) bool {
-	fields := serverBody(body)
-	if !fields.IsValid() {
-		return false
-	}
-	sawEOF := fields.FieldByName("sawEOF")
-	return sawEOF.Kind() == reflect.Bool && sawEOF.Bool()
+	sawEOF := eofFlag(body)
+	return sawEOF.IsValid() && sawEOF.Bool()
 }
 
-// serverBody returns the struct behind body if net/http created it, and otherwise the zero Value.
-func serverBody(body io.Reader) reflect.Value {
-	v := reflect.Indirect(reflect.ValueOf(body))
+// eofFlag returns the sawEOF field of body if it is the body that net/http's server created, and
+// otherwise the zero Value. It looks through net/http's own wrappers, which do not change the data.
+func eofFlag(body io.Reader) reflect.Value {
+	for v := reflect.Indirect(reflect.ValueOf(body)); isNetHTTPStruct(v); {
+		if flag := v.FieldByName("sawEOF"); flag.Kind() == reflect.Bool {
+			return flag
+		}
+
+		inner := v.FieldByName("r") // of MaxBytesReader
+		if !inner.IsValid() {
+			inner = v.FieldByName("readCloser") // of a request with "Expect: 100-continue"
+		}
+		if inner.Kind() != reflect.Interface {
+			break
+		}
+		v = reflect.Indirect(inner.Elem())
+	}
+	return reflect.Value{}
+}
+
+func isNetHTTPStruct(v reflect.Value) bool {
 	if v.Kind() != reflect.Struct {
-		return reflect.Value{}
+		return false
 	}
-	if pkg := v.Type().PkgPath(); pkg != "net/http" && pkg != "net/http/internal/http2" {
-		return reflect.Value{}
-	}
-	return v
+	pkg := v.Type().PkgPath()
+	return pkg == "net/http" || pkg == "net/http/internal/http2"
 }

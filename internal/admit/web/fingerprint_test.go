@@ -51,6 +51,18 @@ func TestFingerprint_ConsumedBody(t *testing.T) {
 		"partly read":      {"amount=5", false, func(r *http.Request) { _, _ = r.Body.Read(make([]byte, 3)) }, admit.Misuse},
 		"empty, chunked":   {"", true, func(*http.Request) {}, 0},
 		"shortened":        {"amount=5", false, func(r *http.Request) { r.Body = io.NopCloser(strings.NewReader("a=5")) }, 0},
+		"shortened, then limited": {"amount=5", false, func(r *http.Request) {
+			r.Body = http.MaxBytesReader(nil, io.NopCloser(strings.NewReader("a=5")), 100)
+		}, 0},
+		"limited, then partly read": {"amount=5", false, func(r *http.Request) {
+			r.Body = http.MaxBytesReader(nil, r.Body, 100)
+			_, _ = r.Body.Read(make([]byte, 3))
+		}, admit.Misuse},
+		"limited, then drained, chunked": {"amount=5", true, func(r *http.Request) {
+			r.Body = http.MaxBytesReader(nil, r.Body, 100)
+			drain(r)
+		}, admit.Misuse},
+		"replaced by NoBody": {"amount=5", false, func(r *http.Request) { r.Body = http.NoBody }, admit.Misuse},
 		"behind a prefetch": {"amount=5", false, func(r *http.Request) {
 			drain(r)
 			_, _ = read(t, Defaults(), r, constantKey)
@@ -69,17 +81,25 @@ func TestFingerprint_ConsumedBody(t *testing.T) {
 		t.Cleanup(server.Close)
 
 		for name, c := range cases {
-			body := io.Reader(strings.NewReader(c.body))
-			if c.chunked {
-				body = io.MultiReader(body)
-			}
-			response, err := server.Client().Post(server.URL+"/"+name, "application/json", body)
-			if err != nil {
-				t.Fatal(err)
-			}
-			response.Body.Close()
-			if got := <-reasons; got != c.want {
-				t.Errorf("%s over %s: %q, want %q", name, response.Proto, got, c.want)
+			for _, expect := range []string{"", "100-continue"} {
+				body := io.Reader(strings.NewReader(c.body))
+				if c.chunked {
+					body = io.MultiReader(body)
+				}
+				r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL+"/"+name, body)
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.Header.Set("Expect", expect)
+
+				response, err := server.Client().Do(r)
+				if err != nil {
+					t.Fatal(err)
+				}
+				response.Body.Close()
+				if got := <-reasons; got != c.want {
+					t.Errorf("%s over %s, Expect %q: %q, want %q", name, response.Proto, expect, got, c.want)
+				}
 			}
 		}
 	}

@@ -42,6 +42,7 @@ func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x Request
 
 	// A user's function may replace or wrap r.Body, so the scope is renewed after each has run.
 	res := new(reservation)
+	res.isReadingKey.Store(true)
 	enterScope := func() {
 		if r.Body != nil && scopeOf(r).reservation != res {
 			r.Body = &bodyScope{ReadCloser: r.Body, limit: s.MaxBody, writer: w, reservation: res}
@@ -50,6 +51,7 @@ func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x Request
 	hasPanicked := true
 	defer func() {
 		r.Body = *bodySlot(r)
+		res.isReadingKey.Store(false)
 		if hasPanicked { // The caller never gets release.
 			res.release()
 		}
