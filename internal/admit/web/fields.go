@@ -104,14 +104,8 @@ func (f field) inBody(r *http.Request) ([]string, error) {
 	}
 
 	values, err := f.inFormat(r, format)
-
-	var keyErr *admit.KeyError
-	isTooLarge := errors.As(err, &keyErr) && keyErr.Reason == admit.TooLarge
-	switch {
-	case errors.Is(err, errBodyConsumed):
+	if errors.Is(err, errBodyConsumed) {
 		return nil, nil // The handler cannot read it either.
-	case isTooLarge && !isBoundByFrameworks(r):
-		return nil, nil // An upload that Bind does not parse is not subject to the limit.
 	}
 	return values, err
 }

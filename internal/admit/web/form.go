@@ -45,7 +45,8 @@ func (f field) inForm(r *http.Request) (formValues, error) {
 	var form formValues
 	body, err := decodedBody(r)
 	switch {
-	case errors.Is(err, errBodyConsumed) && isFormParsed(r):
+	case isFormParsed(r) && (err == nil || errors.Is(err, errBodyConsumed)):
+		// The handler gets r.PostForm, which a middleware may have changed since it was parsed.
 	case err != nil:
 		return form, err
 	case formatOf(r) == formatMultipart:
@@ -79,11 +80,13 @@ func hasFormMethod(r *http.Request) bool {
 }
 
 func (f field) scanFormBody(r *http.Request, body string) formValues {
+	if !hasFormMethod(r) {
+		return formValues{err: admit.Invalid("a URL-encoded form must be sent with POST, PUT or PATCH", nil)}
+	}
+
 	form := f.scanURLEncoded(body)
 	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
-	case !hasFormMethod(r):
-		form.markUnreadable(admit.Invalid("a URL-encoded form must be sent with POST, PUT or PATCH", nil))
 	case boundTypes[mediaType] != formatURLEncoded:
 		form.markUnreadable(unsupported("the Content-Type is malformed; it must be application/x-www-form-urlencoded"))
 	case exceedsFieldLimit(body):

@@ -42,34 +42,26 @@ var boundTypes = map[string]bodyFormat{
 	"application/x-protobuf":            formatProtobuf,
 }
 
-// formatOf returns the format that the Content-Type announces, in any spelling.
+// formatOf returns the format in which net/http, gin or echo would bind the body. Only net/http,
+// which parses the forms, ignores letter case. None of them binds a type such as
+// application/merge-patch+json, so such a body cannot replace a query parameter.
 func formatOf(r *http.Request) bodyFormat {
 	mediaType := mediaTypeOf(r)
-	if format, ok := boundTypes[mediaType]; ok || !strings.HasPrefix(mediaType, "application/") {
+	if format := boundTypes[strings.ToLower(mediaType)]; format == formatURLEncoded || format == formatMultipart {
 		return format
 	}
-
-	switch {
-	case strings.HasSuffix(mediaType, "+json"):
-		return formatJSON
-	case strings.HasSuffix(mediaType, "+xml"):
-		return formatXML
-	default:
-		return formatOther
-	}
+	return boundTypes[mediaType]
 }
 
-func isBoundByFrameworks(r *http.Request) bool { return boundTypes[mediaTypeOf(r)] != formatOther }
-
-// mediaTypeOf returns the first word of the Content-Type in lower case. It is at least as lenient
-// as net/http, gin and echo, which each cut the header in their own way.
+// mediaTypeOf returns the first word of the Content-Type. It is at least as lenient as net/http,
+// gin and echo, which each cut the header in their own way.
 func mediaTypeOf(r *http.Request) string {
 	mediaType := strings.TrimSpace(r.Header.Get("Content-Type"))
 	isEnd := func(c rune) bool { return c == ';' || c == ',' || unicode.IsSpace(c) }
 	if end := strings.IndexFunc(mediaType, isEnd); end >= 0 {
 		mediaType = mediaType[:end]
 	}
-	return strings.ToLower(mediaType)
+	return mediaType
 }
 
 // decodedBody is [Body] for callers that parse it. It rejects a body that is still compressed,

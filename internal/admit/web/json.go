@@ -78,7 +78,8 @@ func findInJSON(valid []byte, path []string) (found [][]byte) {
 // inJSON returns the values that Bind could take for f from a JSON body.
 func (f field) inJSON(body []byte) ([]string, error) {
 	valid, err := validJSONPrefix(body)
-	if err != nil && len(valid) == 0 && f.isMentionedIn(body) {
+	isArray := bytes.HasPrefix(bytes.TrimLeft(body, jsonSpace), []byte("[")) // It has no fields.
+	if err != nil && len(valid) == 0 && !isArray && f.isMentionedIn(body) {
 		return nil, err // A more lenient decoder might read a value from it.
 	}
 

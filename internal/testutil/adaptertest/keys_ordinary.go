@@ -115,7 +115,6 @@ func rejectedRequests() []request {
 
 		{name: "XML differs", key: query, target: orderURL, header: typed("application/xml"), body: "<r><Order>4<![CDATA[3]]></Order></r>", detail: differs},
 		{name: "JSON array differs", key: query, target: orderURL, header: jsonType, body: `{"order":[42,43]}`, detail: differs},
-		{name: "vendor JSON differs", key: query, target: orderURL, header: typed("Application/vnd.api+json"), body: `{"order":43}`, detail: differs},
 		{name: "form inside JSON differs", key: json, header: formType, body: `{"order":42,"x":"&order=43&"}`, detail: differs},
 		{name: "YAML has the name", key: query, target: orderURL, header: typed("application/yaml"), body: "Order: 43", status: unsupported, detail: "Content-Type"},
 		{name: "TOML escapes the name", key: query, target: orderURL, header: typed("application/toml"), body: `"\u006frder" = 43`, status: unsupported},
