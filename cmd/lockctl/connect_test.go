@@ -35,7 +35,7 @@ func TestList_DistantServer(t *testing.T) {
 	}
 
 	proxy := server.Proxy(t)
-	proxy.Latency(300 * time.Millisecond)
+	proxy.Latency(600 * time.Millisecond) // so that the first Inspect on a connection times out
 	if out, err := lockctl(t, proxy.Addr(), "", "ls"); err != nil || strings.Count(out, "order:") != 20 {
 		t.Errorf("%v\n%s", err, out)
 	}
