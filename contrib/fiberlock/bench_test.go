@@ -42,6 +42,8 @@ func BenchmarkOverhead(b *testing.B) {
 				var ctx fasthttp.RequestCtx
 				ctx.Request.Header.SetMethod(fiber.MethodPost)
 				ctx.Request.SetRequestURI("/orders/42/pay")
+				handle(&ctx) // builds the index of routes
+
 				b.ReportAllocs()
 				for b.Loop() {
 					ctx.Response.Reset()

@@ -365,7 +365,8 @@ func TestTimeout_InsideTheLockKeepsTheKeyForOneTTL(t *testing.T) {
 	s := serve(t, app)
 
 	first := s.post("/42")
-	if _, err := locks.Acquire(t.Context(), "order:42"); first.status != http.StatusRequestTimeout || !errors.Is(err, core.ErrNotAcquired) {
+	timedOut := first.body == "Request Timeout" || first.body == "Service Unavailable" // fiber v3.5 and v3.7
+	if _, err := locks.Acquire(t.Context(), "order:42"); !timedOut || !errors.Is(err, core.ErrNotAcquired) {
 		t.Fatalf("%+v, and then the key gives %v", first, err)
 	}
 	if !strings.Contains(logged.String(), "timeout.New(lock, config)") {
