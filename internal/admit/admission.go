@@ -18,36 +18,44 @@ const storeTimeout = 100 * time.Millisecond
 
 var errDegraded = fmt.Errorf("%w: degraded locks are not allowed here", core.ErrUnavailable)
 
-// Admission is an admitted request and the leases it holds.
+// Admission is an admitted request and the leases it holds. One is allocated for every request, so
+// what only replay needs is kept apart.
 type Admission struct {
-	guard       *Guard
-	key         string // the first key of Guard.keys
-	fingerprint string
-	outer       context.Context    // the request's context
-	ctx         context.Context    // outer, detached if asked for, under the leases
-	handlerCtx  admissionContext   // ctx with the admission as a value
-	leases      [2]*core.Lease     // for the two keys of Guard.keys; nil where no lock was needed
-	cancel      context.CancelFunc // ends a detached context; nil if ctx is not detached
+	guard      *Guard
+	outer      context.Context    // the request's context
+	ctx        context.Context    // outer, detached if asked for, under the leases
+	leases     [2]*core.Lease     // for the two keys of Guard.keys; nil where no lock was needed
+	cancel     context.CancelFunc // ends a detached context; nil if ctx is not detached
+	submission *submissionState   // nil without Replay or SubmissionKeep
 
 	rejected    atomic.Bool // see MarkRejected
 	isAbandoned bool
 	outcome     Outcome
-	response    []byte // not nil exactly if outcome is Success
 }
 
-// admissionContext is context.WithValue without the allocation.
-type admissionContext struct {
-	context.Context
-	admission *Admission
+type submissionState struct {
+	Submission
+	response []byte // to store if the outcome is Success
 }
+
+// admissionContext is an Admission's ctx with the Admission as a value. Unlike context.WithValue it
+// needs no allocation.
+type admissionContext Admission
 
 type admissionKey struct{}
 
+func (c *admissionContext) Deadline() (time.Time, bool) { return c.ctx.Deadline() }
+func (c *admissionContext) Done() <-chan struct{}       { return c.ctx.Done() }
+func (c *admissionContext) Err() error                  { return c.ctx.Err() }
+
+// String keeps fmt from printing the leases and the response.
+func (c *admissionContext) String() string { return "latchkit admission" }
+
 func (c *admissionContext) Value(key any) any {
 	if key == (admissionKey{}) {
-		return c.admission
+		return (*Admission)(c)
 	}
-	return c.Context.Value(key)
+	return c.ctx.Value(key)
 }
 
 // admissionOf returns the innermost admission that ctx runs under, or nil.
@@ -68,10 +76,10 @@ func RequestContext(ctx context.Context) context.Context {
 // Context returns the context for the handler. It ends with the leases. If no lock was needed and
 // the handler is not detached, it is the request's own context.
 func (a *Admission) Context() context.Context {
-	if a.handlerCtx.Context == nil {
+	if a.submission == nil && a.cancel == nil && a.leases == [2]*core.Lease{} {
 		return a.outer
 	}
-	return &a.handlerCtx
+	return (*admissionContext)(a)
 }
 
 // detach gives the admission a context that outlives the client and the client's deadline. A
@@ -181,7 +189,7 @@ func (a *Admission) Release() {
 	case a.outcome == SuccessWithoutResponse:
 		a.store([]byte{}) // only a result that is not nil is still stored after the lease was lost
 	default:
-		a.store(a.response)
+		a.store(a.submission.response)
 	}
 }
 

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -54,7 +55,11 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 	}
 
 	first, second := g.keys(r)
-	a := &Admission{guard: g, key: first, fingerprint: r.Fingerprint, outer: ctx, ctx: ctx}
+	a := &Admission{guard: g, outer: ctx, ctx: ctx}
+	if keep := cmp.Or(g.Replay, g.SubmissionKeep); keep > 0 {
+		a.submission = &submissionState{Submission: Submission{Key: first, Fingerprint: r.Fingerprint, Keep: keep}}
+	}
+
 	confirm := func() bool { return true }
 	if g.Detaches() {
 		confirm = a.detach(r.ClientDeadline)
@@ -73,10 +78,6 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 	if !confirm() {
 		a.Release()
 		return nil, g.Refuse(ctx, ctx.Err())
-	}
-
-	if g.Detaches() || a.leases != [2]*core.Lease{} {
-		a.handlerCtx = admissionContext{a.ctx, a}
 	}
 	return a, nil
 }

@@ -54,7 +54,7 @@ type Report struct {
 // It returns a Rejection if the client is to get one instead of the handler's error: the handler
 // produced no response, and ended because a lease was lost or with ErrMismatch.
 func (a *Admission) Conclude(r Report) *Rejection {
-	a.outcome, a.response = Failure, nil
+	a.outcome = Failure
 
 	if failed, rejection := a.checkFailure(r); failed {
 		if rejection == nil {
@@ -69,7 +69,7 @@ func (a *Admission) Conclude(r Report) *Rejection {
 	a.outcome = SuccessWithoutResponse
 	if a.guard.Replay > 0 && r.Encode != nil {
 		if response := r.Encode(); response != nil && len(response) <= core.MaxResult {
-			a.outcome, a.response = Success, response
+			a.outcome, a.submission.response = Success, response
 		}
 	}
 	return nil

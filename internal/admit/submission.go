@@ -1,7 +1,6 @@
 package admit
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -27,8 +26,8 @@ type Submission struct {
 // or the zero Submission if there is none.
 func SubmissionOf(ctx context.Context) Submission {
 	for a := admissionOf(ctx); a != nil; a = admissionOf(a.outer) {
-		if keep := cmp.Or(a.guard.Replay, a.guard.SubmissionKeep); keep > 0 {
-			return Submission{Key: a.key, Fingerprint: a.fingerprint, Keep: keep}
+		if a.submission != nil {
+			return a.submission.Submission
 		}
 	}
 	return Submission{}

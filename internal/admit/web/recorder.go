@@ -22,7 +22,8 @@ const unknownLength = -1
 // once, so the end of a response of known length is held back until the lock is released.
 type Recorder struct {
 	http.ResponseWriter
-	writer http.ResponseWriter // see Writer
+	writer  http.ResponseWriter // see Writer
+	capture *capture            // nil unless the response may be stored
 
 	implicitStatus *int  // see SetImplicitStatus
 	status         int   // the final status; 0 until there is one
@@ -34,7 +35,6 @@ type Recorder struct {
 
 	isHead   bool
 	detached bool       // the handler is not told that its client has left
-	capture  *capture   // nil unless the response may be stored
 	holding  bool       // the lock is held, so the end of the response has to wait
 	tail     heldOutput // what is waiting
 }

@@ -82,13 +82,18 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 	if rejection != nil {
 		return rejection
 	}
+	return s.serveAdmitted(w, r, x, admission)
+}
 
-	rec := s.newRecorder(admission.Context(), w, r)
+// serveAdmitted runs the handler and releases the admission.
+func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Exchange, admission *admit.Admission) *admit.Rejection {
+	ctx := admission.Context()
+	rec := s.newRecorder(ctx, w, r)
 	defer rec.finish() // after Release, so that the client's next request finds the key released
 	defer admission.Release()
 
 	inner := r
-	if ctx := admission.Context(); ctx != r.Context() {
+	if ctx != r.Context() {
 		var done func()
 		inner = r.WithContext(ctx)
 		inner.Body, done = limitReadRate(w, r)
@@ -97,16 +102,20 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 
 	x.Attach(rec, inner)
 	defer x.Detach()
+	return run(admission, rec, x)
+}
 
+// run runs the handler and concludes the admission.
+func run(admission *admit.Admission, rec *Recorder, x Exchange) *admit.Rejection {
 	// A panic passes through. It is a failure, unless a response was already on its way.
 	returned := false
 	defer func() {
 		if !returned && rec.isUnderway() {
-			conclude(admission, rec, x, errPanicked)
+			_ = conclude(admission, rec, x, errPanicked) // there is no rejection once a response has begun
 		}
 	}()
 
-	err = x.Run()
+	err := x.Run()
 	returned = true
 	if errors.Is(err, ErrStillRunning) {
 		admission.Abandon()
