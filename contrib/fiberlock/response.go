@@ -74,11 +74,12 @@ func (w *responseWriter) WriteHeader(status int) {
 	header := &w.c.Response().Header
 	header.SetStatusCode(status)
 
-	for name, values := range w.header {
-		if slices.Equal(values, w.before[name]) {
-			continue
-		}
+	// Delete first, because Del may reorder the values that were already added.
+	maps.DeleteFunc(w.header, func(name string, values []string) bool { return slices.Equal(values, w.before[name]) })
+	for name := range w.header {
 		header.Del(name)
+	}
+	for name, values := range w.header {
 		for _, value := range values {
 			header.Add(name, value)
 		}
