@@ -96,6 +96,9 @@ func ginTimeout(c *gin.Context) {
 	w := c.Writer
 	buffer := &timeoutBuffer{ResponseWriter: w, header: w.Header().Clone()}
 	c.Writer = buffer
+
+	// The server reads its own request's Body when the timeout responds, so the handlers get a copy.
+	c.Request = c.Request.WithContext(c.Request.Context())
 	timer := time.NewTimer(timeoutOf(c.Request))
 	defer timer.Stop()
 
