@@ -28,7 +28,13 @@ type writer struct {
 }
 
 func newWriter(c *gin.Context, rec *web.Recorder) writer {
-	return writer{ResponseWriter: c.Writer, c: c, rec: rec, status: c.Writer.Status(), wasWritten: c.Writer.Written()}
+	w := writer{ResponseWriter: c.Writer, c: c, rec: rec, status: c.Writer.Status(), wasWritten: c.Writer.Written()}
+
+	// A timeout may have responded during the wait for the lock. Its status is not the handler's.
+	if w.wasWritten {
+		w.status = http.StatusOK
+	}
+	return w
 }
 
 func (w *writer) Status() int { return w.status }
@@ -44,7 +50,7 @@ func (w *writer) Size() int {
 
 func (w *writer) WriteHeader(status int) {
 	w.rec.NoteLateStatus(status)
-	if status > 0 && !w.Written() {
+	if status > 0 && !w.rec.Answered() {
 		w.status, w.statusIsSet = status, true
 	}
 	w.ResponseWriter.WriteHeader(status)

@@ -107,6 +107,34 @@ func TestGin_RecycledContextIsNotTouched(t *testing.T) {
 	engine.ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay/1", nil))
 }
 
+// A timeout that sets no deadline may respond while the request is still waiting for its lock.
+func TestGin_TimeoutBeforeTheHandlerStarts(t *testing.T) {
+	for name, c := range map[string]struct {
+		respond  gin.HandlerFunc
+		wantRuns int
+	}{
+		"201":     {func(c *gin.Context) { c.String(http.StatusCreated, "paid") }, 1},
+		"nothing": {func(*gin.Context) {}, 1},
+		"502":     {func(c *gin.Context) { c.Status(http.StatusBadGateway) }, 2},
+		"error":   {func(c *gin.Context) { _ = c.Error(errDatabase) }, 2},
+	} {
+		runs := 0
+		engine := gin.New()
+		engine.POST("/pay/:order", func(c *gin.Context) {
+			buffer := &timeoutBuffer{ResponseWriter: c.Writer, header: http.Header{}}
+			buffer.timeOut()
+			c.Writer = buffer
+		}, ginlock.ByParam("order", ginlock.WithLocker(locktest.New(t)), ginlock.WithCooldown(time.Hour)),
+			func(*gin.Context) { runs++ }, c.respond)
+
+		post(engine, "/pay/1", "")
+		post(engine, "/pay/1", "")
+		if runs != c.wantRuns {
+			t.Errorf("%s: the handler ran %d times, want %d", name, runs, c.wantRuns)
+		}
+	}
+}
+
 // Around the whole of echo, a TimeoutHandler leaves the context with its request.
 func TestEchoInsideTimeoutHandler_WithSuccessStillApplies(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
