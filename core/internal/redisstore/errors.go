@@ -113,6 +113,10 @@ func (rt *router) diagnose(r *request, err error) (outage bool, hint string) {
 	result := r.server.health.diagnose(r.deadline.Add(-driver.TripLimit), r.deadline)
 	if result.state == stateUp && result.hint == "" {
 		result.hint = "the server is up: check the client's pool, credentials and network path"
+		if r.server.health.master != nil {
+			// A wrapped client retries READONLY by itself, and far away that takes all the time.
+			result.hint += ", and that neither ReadOnly nor ReplicaOnly is set"
+		}
 	}
 	return result.state == stateDown, result.hint
 }
