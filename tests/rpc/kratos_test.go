@@ -2,8 +2,10 @@ package rpc
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"os"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -35,6 +37,7 @@ func Lock(intercept grpc.UnaryServerInterceptor) middleware.Middleware {
 				}
 				ctx = metadata.NewIncomingContext(ctx, md)
 			}
+			ctx = grpclock.ContextWithReplyHeader(ctx, tr.ReplyHeader())
 			return intercept(ctx, req, &grpc.UnaryServerInfo{FullMethod: tr.Operation()}, grpc.UnaryHandler(next))
 		}
 	}
@@ -56,7 +59,7 @@ func TestKratos_RecipeIsDocumented(t *testing.T) {
 
 // startKratos serves the service over gRPC and over HTTP. It returns a gRPC client, and a function that
 // pays over HTTP.
-func startKratos(t *testing.T, lock middleware.Middleware, h handler) (client, func(order string) (int, string)) {
+func startKratos(t *testing.T, lock middleware.Middleware, h handler) (client, func(order string) (int, string, http.Header)) {
 	service := grpcService{handle: h}
 	grpcServer := kgrpc.NewServer(kgrpc.Middleware(lock), kgrpc.Timeout(waitTimeout))
 	pb.RegisterTestServiceServer(grpcServer, service)
@@ -75,12 +78,12 @@ func startKratos(t *testing.T, lock middleware.Middleware, h handler) (client, f
 	})
 
 	httpAddr, httpClient := serveHTTP(t, httpServer), newHTTPClient(t, false)
-	return grpcClient(t, serveGRPC(t, grpcServer.Server)), func(order string) (int, string) {
+	return grpcClient(t, serveGRPC(t, grpcServer.Server)), func(order string) (int, string, http.Header) {
 		resp, body, err := post(t.Context(), httpClient, "http://"+httpAddr+"/orders/"+order+"/pay")
 		if err != nil {
-			return 0, err.Error()
+			return 0, err.Error(), nil
 		}
-		return resp.StatusCode, string(body)
+		return resp.StatusCode, string(body), resp.Header
 	}
 }
 
@@ -97,10 +100,10 @@ func TestKratos_Exclusion(t *testing.T) {
 	if got := c.unary(t.Context(), "42"); got.code != codes.Aborted || got.reason != grpclock.ReasonBusy {
 		t.Errorf("gRPC: %+v", got)
 	}
-	if code, body := payOverHTTP("42"); code != http.StatusConflict || !strings.Contains(body, grpclock.ReasonBusy) {
+	if code, body, _ := payOverHTTP("42"); code != http.StatusConflict || !strings.Contains(body, grpclock.ReasonBusy) {
 		t.Errorf("HTTP: %d %s", code, body)
 	}
-	if code, body := payOverHTTP("43"); code != http.StatusOK {
+	if code, body, _ := payOverHTTP("43"); code != http.StatusOK {
 		t.Errorf("HTTP, another order: %d %s", code, body)
 	}
 }
@@ -132,10 +135,54 @@ func TestKratos_Replay(t *testing.T) {
 	if got := c.unary(withKey, "42"); got != (result{text: "paid", replayed: true}) {
 		t.Errorf("gRPC: %+v", got)
 	}
-	if code, body := payOverHTTP("42"); code != http.StatusOK || !strings.Contains(body, "cGFpZA==") || runs.Load() != 1 {
+	if code, body, _ := payOverHTTP("42"); code != http.StatusOK || !strings.Contains(body, "cGFpZA==") || runs.Load() != 1 {
 		t.Errorf("HTTP: %d %s after %d runs", code, body, runs.Load())
 	}
-	if code, body := payOverHTTP("43"); code != http.StatusBadRequest || !strings.Contains(body, grpclock.ReasonMismatch) {
+	if code, body, _ := payOverHTTP("43"); code != http.StatusBadRequest || !strings.Contains(body, grpclock.ReasonMismatch) {
 		t.Errorf("HTTP, another request: %d %s", code, body)
+	}
+}
+
+// Reply headers are replayed over both transports, without those of outer middleware.
+func TestKratos_ReplyHeader(t *testing.T) {
+	t.Parallel()
+	var requests, runs atomic.Int32
+	requestID := func(next middleware.Handler) middleware.Handler {
+		return func(ctx context.Context, req any) (any, error) {
+			tr, _ := transport.FromServerContext(ctx)
+			tr.ReplyHeader().Set("X-Receipt", "request "+strconv.Itoa(int(requests.Add(1))))
+			return next(ctx, req)
+		}
+	}
+	config := lockConfig{locker: locktest.New(t), replay: time.Hour, wait: waitTimeout}
+	lock := Lock(grpclock.UnaryServerInterceptor(grpcKey, config.grpcOptions()...))
+	c, payOverHTTP := startKratos(t, middleware.Chain(requestID, lock), func(c call) (string, error) {
+		runs.Add(1)
+		tr, _ := transport.FromServerContext(c.ctx)
+		if c.order == "replaces" {
+			tr.ReplyHeader().Set("X-Receipt", "a")
+		} else {
+			tr.ReplyHeader().Add("X-Receipt", "a")
+		}
+		return "paid", nil
+	})
+
+	overGRPC := func(order string) result { return c.unary(t.Context(), order) }
+	overHTTP := func(order string) result {
+		_, _, header := payOverHTTP(order)
+		return result{receipt: strings.Join(header["X-Receipt"], ","), replayed: header.Get("Idempotency-Replayed") == "true"}
+	}
+	for order, first := range map[string]func(string) result{"grpc": overGRPC, "http": overHTTP} {
+		for i, send := range []func(string) result{first, overGRPC, overHTTP} {
+			got := send(order)
+			if want := fmt.Sprintf("request %d,a", requests.Load()); got.receipt != want || got.replayed != (i > 0) {
+				t.Errorf("%s, call %d: got %+v, want the receipt %q", order, i, got, want)
+			}
+		}
+	}
+
+	overGRPC("replaces")
+	if got := overGRPC("replaces"); got.reason != grpclock.ReasonCompleted || runs.Load() != 3 {
+		t.Errorf("a replaced header: got %+v after %d runs", got, runs.Load())
 	}
 }
