@@ -101,6 +101,7 @@ newest: servers ## Test with the newest versions of dependencies that need a new
 ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
 	GOWORK=off go test -vet=off -parallel 8 -modfile internal/tools/go-redis-newest.mod $(REDIS_PACKAGES)
 	cd contrib/connectlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/connect-newest.mod .
+	cd contrib/fiberlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/fiber-newest.mod .
 else
 	@echo 'SKIPPED: make newest needs Go 1.26' >&2
 endif

@@ -110,7 +110,7 @@ func TestSafetyPageCitesExistingTests(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	names := regexp.MustCompile("`([A-Z][a-z]+[A-Z][A-Za-z]+)").FindAllStringSubmatch(string(page), -1)
+	names := regexp.MustCompile("`([A-Z][a-z]+[A-Z][A-Za-z_]+)").FindAllStringSubmatch(string(page), -1)
 	for _, name := range names {
 		if !strings.Contains(code.String(), "func "+name[1]+"(") && !strings.Contains(code.String(), `{"`+name[1]+`"`) {
 			t.Errorf("there is no %s", name[1])
