@@ -21,8 +21,8 @@ const (
 var lossAdvice = map[string]string{
 	driver.ReasonExpired: "it was not renewed in time: the process was paused (CPU limit, suspended machine), " +
 		"WithMaxHold stopped the renewal, or the work outlasted the TTL under WithoutRenewal",
-	driver.ReasonUnavailable: "Redis was unreachable until the TTL ended: " +
-		"check its log and the network, or choose a TTL longer than a failover",
+	driver.ReasonUnavailable: "every renewal failed until the TTL ended: " +
+		"check Redis's log, the network and the credentials, or choose a TTL longer than a failover",
 	driver.ReasonDeleted: "the key disappeared from Redis: " +
 		"check for lockctl force or DEL, a restart or failover, or eviction (maxmemory-policy)",
 	driver.ReasonTaken: "another process holds the key: " +
