@@ -66,6 +66,9 @@ func (x *exchange) Run() error {
 		x.rec.MarkIncomplete()
 		x.rec.Commit(x.response.Status)
 	}
+	if x.err != nil && x.response.Committed {
+		x.rec.CommitIfWhole()
+	}
 	return x.err
 }
 

@@ -39,6 +39,9 @@ func (x *exchange) Run() error {
 	// c.JSON sets the status even after the response has begun, though it is no longer sent.
 	if !x.isRecycled() {
 		x.rec.NoteLateStatus(x.response.Status)
+		if x.err != nil && x.response.Committed {
+			x.rec.CommitIfWhole()
+		}
 	}
 	return x.err
 }

@@ -120,6 +120,9 @@ func (x *exchange) Render(err error) {
 		_ = x.c.SendStatus(fiber.StatusInternalServerError) // always nil
 		x.rec.MarkIncomplete()
 	}
+	if x.hasTimedOut() { // newer versions of fiber render nothing then
+		x.rec.MarkIncomplete()
+	}
 	x.err = nil
 	x.record()
 }

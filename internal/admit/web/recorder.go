@@ -107,6 +107,14 @@ func (rec *Recorder) reply() admit.Reply {
 	}
 }
 
+// CommitIfWhole records that the status has been sent, if it is a success that needs no body. The
+// client then sees a success even if an error follows.
+func (rec *Recorder) CommitIfWhole() {
+	if rec.status == http.StatusNoContent || rec.status == http.StatusSeeOther {
+		rec.Commit(rec.status)
+	}
+}
+
 // isUnderway reports whether the handler has done more than choose a status.
 func (rec *Recorder) isUnderway() bool {
 	return rec.status != 0 && (rec.sent || rec.size > 0 || rec.length > 0)
@@ -222,7 +230,25 @@ func (rec *Recorder) ReadFrom(source io.Reader) (int64, error) {
 		return io.Copy(struct{ io.Writer }{rec}, source)
 	}
 
-	rec.beginImplicitly()
+	// Like net/http, choose the implicit status only once the source has produced something.
+	var head int64
+	if rec.status == 0 {
+		const headSize = 512
+		var err error
+		if head, err = io.Copy(struct{ io.Writer }{rec}, io.LimitReader(source, headSize)); err != nil || head < headSize {
+			return head, err
+		}
+	}
+
+	n, err := rec.readRest(w, source)
+	return head + n, err
+}
+
+// readRest copies source to w, the outer writer, after the response has begun.
+func (rec *Recorder) readRest(w io.ReaderFrom, source io.Reader) (int64, error) {
+	if rec.tail.hasLast || rec.mayHoldLastByte() && rec.size >= rec.length {
+		return io.Copy(struct{ io.Writer }{rec}, source) // the declared length is reached
+	}
 	if !rec.mayHoldLastByte() {
 		n, err := w.ReadFrom(source)
 		rec.size, rec.forwarded = rec.size+n, rec.forwarded+n
