@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/latchkit/latchkit/internal/usercode"
 )
 
 const (
@@ -167,8 +169,12 @@ func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, firs
 	case c.deniedSince.IsZero():
 		c.deniedSince = time.Now()
 		c.campaignBackoff.reset()
-		cmp.Or(c.logger, slog.Default()).WarnContext(ctx, "latchkit: leader election was denied access and retries for a minute",
-			keyAttr(c.key), "error", err, "next", "check the Redis credentials and ACL")
+
+		guard := usercode.Guard{Logger: cmp.Or(c.logger, slog.Default())}
+		guard.Call("logger", func() {
+			guard.Logger.WarnContext(ctx, "latchkit: leader election was denied access and retries for a minute",
+				keyAttr(c.key), "error", err, "next", "check the Redis credentials and ACL")
+		})
 	}
 	return c.campaignBackoff.next()
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/go-co-op/gocron/v2"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/usercode"
 )
 
 const (
@@ -215,6 +216,11 @@ func (e *Elector) recordResult(key string, err error) {
 	e.mu.Unlock()
 	e.reportFirst()
 
+	guard := usercode.Guard{Logger: slog.Default()}
+	guard.Call("logger", func() { logResult(key, err, failedBefore) })
+}
+
+func logResult(key string, err error, failedBefore bool) {
 	switch {
 	case err == nil, errors.Is(err, core.ErrClosed):
 	case isPermanent(err):
