@@ -233,9 +233,8 @@ func (rec *Recorder) ReadFrom(source io.Reader) (int64, error) {
 	// Like net/http, choose the implicit status only once the source has produced something.
 	var head int64
 	if rec.status == 0 {
-		const headSize = 512
 		var err error
-		if head, err = io.Copy(struct{ io.Writer }{rec}, io.LimitReader(source, headSize)); err != nil || head < headSize {
+		if head, err = io.Copy(struct{ io.Writer }{rec}, io.LimitReader(source, 1)); err != nil || head == 0 {
 			return head, err
 		}
 	}
