@@ -186,11 +186,9 @@ func (rec *Recorder) Write(b []byte) (int, error) {
 
 	now := b
 	if rec.mayHoldLastByte() && len(b) > 0 && rec.size == rec.length {
+		// The rest is written even if it is empty, so that the outer writer commits its status.
 		now = b[:len(b)-1]
 		rec.tail.last[0], rec.tail.hasLast = b[len(now)], true
-		if len(now) == 0 {
-			return len(b), nil
-		}
 	}
 
 	n, err := rec.ResponseWriter.Write(now)
