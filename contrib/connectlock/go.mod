@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../../
 // The oldest versions that work, so that importing the module upgrades nothing.
 require (
 	connectrpc.com/connect v1.16.2
-	github.com/latchkit/latchkit v0.0.0-20261226010140-5a2026b2e91c
+	github.com/latchkit/latchkit v0.0.0-20261226010440-07ca2905e0be
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20250528174236-200df99c418a
 	google.golang.org/protobuf v1.36.9
 )
