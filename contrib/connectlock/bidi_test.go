@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"testing"
 	"time"
 
@@ -40,6 +41,19 @@ func echoLeaseKey(ctx context.Context, stream *connect.BidiStream[message, messa
 		}
 	}
 	return result
+}
+
+// resettingClient resets a stream when its context ends. net/http does not notice that while it waits
+// for more of the request, and connect v1.16 then waits for the response to end.
+type resettingClient struct{ connect.HTTPClient }
+
+func (c resettingClient) Do(r *http.Request) (*http.Response, error) {
+	resp, err := c.HTTPClient.Do(r)
+	if err == nil {
+		body := resp.Body
+		context.AfterFunc(r.Context(), func() { _ = body.Close() })
+	}
+	return resp, err
 }
 
 // session is the client's side of a bidirectional stream.
@@ -91,7 +105,9 @@ func TestBidiStream(t *testing.T) {
 					connectlock.WithAcquire(core.WithWait(wait)))
 				s.Handle(method, connect.NewBidiStreamHandler(method, echoLeaseKey, connect.WithInterceptors(lock)))
 			}
-			open := func(method string) session { return openSession(t, s.client(method, protocol)) }
+			open := func(method string) session {
+				return openSession(t, connect.NewClient[message, message](resettingClient{s.httpClient}, s.url+method, protocol))
+			}
 
 			t.Run("excludes, then is completed", func(t *testing.T) {
 				first := open(methodWait)
