@@ -1,35 +1,35 @@
-name: Something is wrong
-description: A second holder, a lock that stays, an error that makes no sense, a page that is wrong
+name: Bug report
+description: Two holders, a stuck lock, a misleading error, or a mistake in the documentation
 body:
   - type: markdown
     attributes:
       value: |
-        For a hole in security, please use *Report a vulnerability* instead (see SECURITY.md).
+        To report a vulnerability, use *Report a vulnerability* on the Security tab instead.
   - type: textarea
     id: what
     attributes:
-      label: What happened, and what should have?
-      description: A test or a program that shows it is the best description.
+      label: What happened, and what did you expect?
+      description: A failing test or a small program is the best description.
     validations:
       required: true
   - type: textarea
-    id: traces
+    id: logs
     attributes:
-      label: What does it say?
+      label: Logs
       description: |
-        Lines of the log that begin with `latchkit:`, and `lockctl show` of the key. Neither shows a secret, but keys may be personal data.
+        Log lines that begin with `latchkit:`, and the output of `lockctl show` for the key. Neither contains secrets, but keys may be personal data.
       render: text
   - type: input
     id: versions
     attributes:
       label: Versions
-      placeholder: latchkit 0.1.0, go-redis 9.17.2, Go 1.25.0
+      description: The output of `go version` and `go list -m github.com/latchkit/latchkit github.com/redis/go-redis/v9`.
     validations:
       required: true
   - type: input
     id: redis
     attributes:
-      label: Redis
+      label: Redis version and topology
       placeholder: "Redis 7.2, Sentinel; or ElastiCache, Valkey 8, cluster mode"
     validations:
       required: true

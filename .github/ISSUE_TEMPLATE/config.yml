@@ -1,8 +1,8 @@
 blank_issues_enabled: true
 contact_links:
-  - name: A hole in security
+  - name: Security vulnerability
     url: https://github.com/latchkit/latchkit/security/advisories/new
-    about: Please report it in private.
-  - name: A lock hangs, now
+    about: Report it privately.
+  - name: A lock is stuck in production
     url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md
-    about: Who has it, how to free it, and why it happened.
+    about: The runbook explains how to find the holder and release the lock.
