@@ -31,7 +31,7 @@ func TestList_DistantServer(t *testing.T) {
 	}
 	defer locks.Close(t.Context())
 	for i := range 20 {
-		defer take(t, locks, fmt.Sprint("order:", i)).Release(t.Context())
+		defer mustAcquire(t, locks, fmt.Sprint("order:", i)).Release(t.Context())
 	}
 
 	proxy := server.Proxy(t)
@@ -41,7 +41,7 @@ func TestList_DistantServer(t *testing.T) {
 	}
 }
 
-func TestClientCertificate(t *testing.T) {
+func TestConnect_ClientCertificate(t *testing.T) {
 	t.Parallel()
 	cert, key := writeSelfSigned(t)
 	port := strconv.Itoa(redistest.Port(t))

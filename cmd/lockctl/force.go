@@ -94,7 +94,8 @@ func (c *command) readLine(ctx context.Context) string {
 // sameHolders reports whether a and b have the same state and holders. It ignores their order,
 // which changes with every renewal.
 func sameHolders(a, b core.Info) bool {
-	return a.Completed == b.Completed && a.Foreign == b.Foreign && a.Kind == b.Kind && slices.Equal(holderIDs(a), holderIDs(b))
+	sameState := a.Completed == b.Completed && a.Foreign == b.Foreign && a.Kind == b.Kind
+	return sameState && slices.Equal(holderIDs(a), holderIDs(b))
 }
 
 func holderIDs(info core.Info) (all []string) {

@@ -19,9 +19,9 @@ import (
 const submission = `user\:7:Idempotency-Key\:a\\\:b`
 
 func TestShow_PastedKeys(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		for _, key := range []string{submission, "POST /pay order:42", "a\xff\\:$(false)\n", "订单\u202e"} {
-			take(t, locks, key)
+			mustAcquire(t, locks, key)
 			throughShell, err := exec.Command("sh", "-c", "printf %s "+plain.Key(key)).Output()
 			if err != nil {
 				t.Fatal(err)
@@ -47,9 +47,9 @@ func TestShow_PastedKeys(t *testing.T) {
 }
 
 func TestForce_AmbiguousKey(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		for _, key := range []string{`a\\b`, `a\b`, "shop:1", "1"} {
-			take(t, locks, key)
+			mustAcquire(t, locks, key)
 		}
 		if _, err := lockctl(t, addr, "", "-yes", "force", `a\\b`); err == nil || !strings.Contains(err.Error(), `'"a\\\\b"'`) {
 			t.Errorf("two keys fit: %v", err)
@@ -63,9 +63,9 @@ func TestForce_AmbiguousKey(t *testing.T) {
 }
 
 func TestList_JoinedAndBinaryKeys(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		for _, key := range []string{submission, `cart\:1:user\:7`, `user\:70:cart\:1`, `superuser\:7:cart\:1`, "bin:\xfe", "bin:\xff"} {
-			take(t, locks, key)
+			mustAcquire(t, locks, key)
 		}
 		for start, want := range map[string][]jsonKey{
 			"user:7": {{Key: `cart\:1:user\:7`}, {Key: submission}},

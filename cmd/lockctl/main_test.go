@@ -23,8 +23,8 @@ import (
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
-// onRedis runs test on a Redis with an engine connected to it.
-func onRedis(t *testing.T, test func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks)) {
+// withRedis runs test on a Redis with an engine connected to it.
+func withRedis(t *testing.T, test func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks)) {
 	server := redistest.Start(t)
 	rdb := server.Client()
 	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"), core.WithLabel("web-1/4711"))
@@ -49,7 +49,7 @@ func lockctl(t *testing.T, addr, input string, args ...string) (out string, err 
 	return stdout.String() + stderr.String(), err
 }
 
-func take(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
+func mustAcquire(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
 	t.Helper()
 	lease, err := locks.Acquire(t.Context(), key, opts...)
 	if err != nil {
@@ -58,17 +58,17 @@ func take(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *cor
 	return lease
 }
 
-func TestList(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
+func TestList_AllModes(t *testing.T) {
+	withRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
 		if out, err := lockctl(t, addr, "", "ls"); err != nil || out != "no locks\n" {
 			t.Errorf("%v, %s", err, out)
 		}
-		take(t, locks, "order:42", core.WithTracer(tracetest.Request))
+		mustAcquire(t, locks, "order:42", core.WithTracer(tracetest.Request))
 		for range 3 {
-			take(t, locks, "stock:7", core.WithShared())
+			mustAcquire(t, locks, "stock:7", core.WithShared())
 		}
-		take(t, locks, "bad\n\x1b[31m\xff*", core.WithLabel("\x1b]0;title\x07"))
-		if err := take(t, locks, "done").ReleaseAfter(t.Context(), time.Minute); err != nil {
+		mustAcquire(t, locks, "bad\n\x1b[31m\xff*", core.WithLabel("\x1b]0;title\x07"))
+		if err := mustAcquire(t, locks, "done").ReleaseAfter(t.Context(), time.Minute); err != nil {
 			t.Fatal(err)
 		}
 		go locks.Acquire(t.Context(), "order:42", core.WithFair(), core.WithWait(core.Forever)) // creates auxiliary keys
@@ -135,15 +135,15 @@ func startWaiter(t *testing.T, rdb *redis.Client, key string, opts ...core.Optio
 	}
 }
 
-func TestShowAndForce(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
+func TestShowAndForce_HeldKey(t *testing.T) {
+	withRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
 		if out, err := lockctl(t, addr, "", "show", "order:42"); !errors.Is(err, errNotHeld) || !strings.Contains(out, "free") {
 			t.Errorf("%v\n%s", err, out)
 		}
 		if _, err := lockctl(t, addr, "", "-yes", "force", "order:42"); !errors.Is(err, errNotHeld) {
 			t.Error(err)
 		}
-		lease := take(t, locks, "order:\n42", core.WithTracer(tracetest.Request))
+		lease := mustAcquire(t, locks, "order:\n42", core.WithTracer(tracetest.Request))
 		if out, err := lockctl(t, addr, "", "show", `order:\n42`); err != nil || !strings.Contains(out, "waiting  none in other processes\n") {
 			t.Errorf("%v\n%s", err, out)
 		}
@@ -166,9 +166,9 @@ func TestShowAndForce(t *testing.T) {
 			t.Errorf("no hint with the prefix: %s", out)
 		}
 		stop()
-		for _, answer := range []string{"", "no\n", "y\n"} {
-			if out, err := lockctl(t, addr, answer, "force", `order:\n42`); err == nil || !strings.Contains(out, "web-1/4711") {
-				t.Errorf("%q: %v\n%s", answer, err, out)
+		for _, input := range []string{"", "no\n", "y\n"} {
+			if out, err := lockctl(t, addr, input, "force", `order:\n42`); err == nil || !strings.Contains(out, "web-1/4711") {
+				t.Errorf("%q: %v\n%s", input, err, out)
 			}
 		}
 		if lease.Context().Err() != nil {
@@ -180,7 +180,7 @@ func TestShowAndForce(t *testing.T) {
 		if info, err := locks.Inspect(t.Context(), "order:\n42"); err != nil || info.Held {
 			t.Errorf("%+v, %v", info, err)
 		}
-		take(t, locks, "b")
+		mustAcquire(t, locks, "b")
 		if out, err := lockctl(t, addr, "", "-yes", "-json", "force", "b"); err != nil || out != `{"forced":true,"key":"b"}`+"\n" {
 			t.Errorf("%v\n%s", err, out)
 		}
@@ -190,15 +190,15 @@ func TestShowAndForce(t *testing.T) {
 // promptReader calls its function when lockctl reads the confirmation.
 type promptReader func() string
 
-func (answer promptReader) Read(text []byte) (int, error) { return copy(text, answer()), io.EOF }
+func (r promptReader) Read(text []byte) (int, error) { return copy(text, r()), io.EOF }
 
 // A confirmation covers the holder that was shown, not one that has replaced it.
 func TestForce_HolderChangedDuringPrompt(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
-		lease := take(t, locks, "order:42")
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+		lease := mustAcquire(t, locks, "order:42")
 		force := func(meanwhile func()) error {
-			answer := promptReader(func() string { meanwhile(); return "yes\n" })
-			return run(t.Context(), []string{"-redis", addr, "-prefix", "shop:", "force", "order:42"}, answer, io.Discard, io.Discard)
+			input := promptReader(func() string { meanwhile(); return "yes\n" })
+			return run(t.Context(), []string{"-redis", addr, "-prefix", "shop:", "force", "order:42"}, input, io.Discard, io.Discard)
 		}
 		release := func() {
 			if err := lease.Release(t.Context()); err != nil {
@@ -207,7 +207,7 @@ func TestForce_HolderChangedDuringPrompt(t *testing.T) {
 		}
 		err := force(func() {
 			release()
-			lease = take(t, locks, "order:42")
+			lease = mustAcquire(t, locks, "order:42")
 		})
 		if info, _ := locks.Inspect(t.Context(), "order:42"); err == nil || !info.Held {
 			t.Errorf("the next holder lost it: %v, %+v", err, info)
@@ -219,8 +219,8 @@ func TestForce_HolderChangedDuringPrompt(t *testing.T) {
 }
 
 func TestForce_Interrupted(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
-		take(t, locks, "order:42")
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+		mustAcquire(t, locks, "order:42")
 		ctx, interrupt := context.WithCancel(t.Context())
 		keyboard, typed := io.Pipe()
 		defer typed.Close()
@@ -240,8 +240,8 @@ func TestForce_Interrupted(t *testing.T) {
 
 // Only the size of a stored result is shown.
 func TestShow_CompletedKey(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
-		if err := take(t, locks, "report").Complete(t.Context(), []byte("secret"), time.Hour); err != nil {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+		if err := mustAcquire(t, locks, "report").Complete(t.Context(), []byte("secret"), time.Hour); err != nil {
 			t.Fatal(err)
 		}
 		for _, args := range [][]string{{"show", "report"}, {"-json", "show", "report"}} {
@@ -259,20 +259,20 @@ func TestShow_CompletedKey(t *testing.T) {
 
 // For a free key, show prints the commands for similar keys.
 func TestShow_SimilarKeys(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
+	withRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
 		other, err := core.New(core.Redis(rdb), core.WithPrefix("it's:"), core.WithLabel("web-2/815"))
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer other.Close(t.Context())
-		if err := take(t, other, "first").Release(t.Context()); err != nil { // so that its prefix is known
+		if err := mustAcquire(t, other, "first").Release(t.Context()); err != nil { // so that its prefix is known
 			t.Fatal(err)
 		}
-		defer take(t, other, "order:42").Release(t.Context())
+		defer mustAcquire(t, other, "order:42").Release(t.Context())
 		for _, key := range []string{"orderID:42", "sku:42", "order:421", "order:43"} {
-			take(t, locks, key)
+			mustAcquire(t, locks, key)
 		}
-		if err := take(t, locks, "orders:42").ReleaseAfter(t.Context(), time.Minute); err != nil {
+		if err := mustAcquire(t, locks, "orders:42").ReleaseAfter(t.Context(), time.Minute); err != nil {
 			t.Fatal(err)
 		}
 
@@ -293,7 +293,7 @@ func TestShow_SimilarKeys(t *testing.T) {
 		if out, _ := lockctl(t, addr, "", "show", "42"); strings.Count(out, ":42   #") != 4 {
 			t.Errorf("a value alone should find all that end in it:\n%s", out)
 		}
-		take(t, locks, "-job:7")
+		mustAcquire(t, locks, "-job:7")
 		if out, _ := lockctl(t, addr, "", "show", "job:7"); !strings.Contains(out, " -prefix shop: show -- -job:7   #") {
 			t.Errorf("a key that is read as a flag:\n%s", out)
 		}
@@ -302,10 +302,10 @@ func TestShow_SimilarKeys(t *testing.T) {
 
 // A route with a cooldown has a second key, which rejects requests even when the first is free.
 func TestForce_NamesTheCooldownKey(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
 		const operation = "POST /orders/:order/pay order:42"
-		payment := take(t, locks, operation)
-		take(t, locks, "order:42")
+		payment := mustAcquire(t, locks, operation)
+		mustAcquire(t, locks, "order:42")
 		want := "lockctl -redis " + addr + " -prefix shop: show \"" + operation + "\"   # held by web-1/4711\n"
 		if out, err := lockctl(t, addr, "", "-yes", "force", "order:42"); err != nil || !strings.HasPrefix(out, "order:42: free\n") ||
 			!strings.HasSuffix(out, "done:\n\n  "+want) {
@@ -326,9 +326,9 @@ func TestForce_NamesTheCooldownKey(t *testing.T) {
 	})
 }
 
-func TestWatch(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
-		lease := take(t, locks, "order:42")
+func TestWatch_PrintsChanges(t *testing.T) {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+		lease := mustAcquire(t, locks, "order:42")
 		ctx, cancel := context.WithCancel(t.Context())
 		out := &writeRecorder{}
 		out.then = func(n int) {
@@ -377,7 +377,7 @@ func (r *writeRecorder) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-func TestUsageShowsNoPassword(t *testing.T) {
+func TestUsage_ShowsNoPassword(t *testing.T) {
 	t.Setenv("REDIS_URL", "redis://:secret@127.0.0.1:1")
 	for _, arg := range []string{"-h", "-x", "lss"} {
 		var stderr bytes.Buffer
@@ -390,7 +390,7 @@ func TestUsageShowsNoPassword(t *testing.T) {
 	}
 }
 
-func TestUsageErrors(t *testing.T) {
+func TestUsage_InvalidArguments(t *testing.T) {
 	for _, args := range [][]string{
 		{}, {"list"}, {"show"}, {"show", "a", "b"}, {"force", ""}, {"ls", "a", "b"}, {"-every", "1ms", "watch"}, {"-x", "ls"},
 	} {
@@ -401,8 +401,8 @@ func TestUsageErrors(t *testing.T) {
 }
 
 // A prefix is used as given, with a warning on stderr if it lacks a separator.
-func TestPrefixWithoutASeparator(t *testing.T) {
-	onRedis(t, func(t *testing.T, addr string, _ *redis.Client, _ *core.Locks) {
+func TestPrefix_WithoutSeparator(t *testing.T) {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, _ *core.Locks) {
 		for prefix, hint := range map[string]bool{"shop": true, "shop2": true, "shop:": false, "shop/": false, "": false} {
 			var stdout, stderr bytes.Buffer
 			err := run(t.Context(), []string{"-redis", addr, "-prefix", prefix, "ls"}, nil, &stdout, &stderr)
@@ -423,7 +423,7 @@ func TestShow_RedLockNode(t *testing.T) {
 	}
 	defer locks.Close(t.Context())
 	for want, opts := range map[string][]core.Option{"? (needs otellock": nil, tracetest.TraceID + "\n": {core.WithTracer(tracetest.Request)}} {
-		lease := take(t, locks, "order:42", opts...)
+		lease := mustAcquire(t, locks, "order:42", opts...)
 		for end := time.Now().Add(10 * time.Second); first.Client().Exists(t.Context(), "shop:order:42").Val() == 0; time.Sleep(time.Millisecond) {
 			if time.Now().After(end) { // the two others are a majority without this one, which has it a moment later
 				t.Fatal("the first node does not get the lock")
@@ -439,14 +439,14 @@ func TestShow_RedLockNode(t *testing.T) {
 }
 
 // A Sentinel has no locks, and rejects every command as unknown.
-func TestSentinel(t *testing.T) {
+func TestConnect_Sentinel(t *testing.T) {
 	addr := redistest.StartSentinel(t, 0, 1).Sentinels()[0].Addr()
 	if _, err := lockctl(t, addr, "", "ls"); err == nil || !strings.Contains(err.Error(), "get-master-addr-by-name") {
 		t.Error(err)
 	}
 }
 
-func TestNoRedis(t *testing.T) {
+func TestConnect_Refused(t *testing.T) {
 	_, err := lockctl(t, "127.0.0.1:1", "", "ls")
 	if err == nil || !strings.Contains(err.Error(), "cannot connect to Redis at 127.0.0.1:1: ") {
 		t.Error(err)
@@ -459,7 +459,7 @@ func TestNoRedis(t *testing.T) {
 }
 
 // A server without TLS never replies to a handshake. That must cost one timeout, not five.
-func TestRedisWithoutTLS(t *testing.T) {
+func TestConnect_ServerWithoutTLS(t *testing.T) {
 	t.Parallel()
 	listener, err := net.Listen("tcp", "127.0.0.1:0") // the system accepts for it
 	if err != nil {
@@ -473,7 +473,7 @@ func TestRedisWithoutTLS(t *testing.T) {
 }
 
 // A server that requires TLS closes a plain connection. The error names the address that works.
-func TestRedisRequiringTLS(t *testing.T) {
+func TestConnect_ServerRequiresTLS(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -497,7 +497,7 @@ func TestRedisRequiringTLS(t *testing.T) {
 	}
 }
 
-func TestTablesFit(t *testing.T) {
+func TestPrintTable_FitsTheTerminal(t *testing.T) {
 	long := strings.Repeat("long/", 60)
 	info := core.Info{Key: long + "end", Held: true, Holders: []core.Holder{{Label: strings.Repeat("host", 30), Note: string(tracetest.Request)}}}
 	for _, width := range []int{80, 120} {

@@ -130,12 +130,12 @@ func printLock(out io.Writer, info core.Info) error {
 	if info.Held || info.Waiters > 0 {
 		lines = append(lines, [2]string{"waiting", waiting(info)})
 	}
-	who := "holder"
+	role := "holder"
 	if info.Completed {
-		who = "done by"
+		role = "done by"
 	}
 	for _, h := range info.Holders {
-		lines = append(lines, [2]string{}, [2]string{who, cmp.Or(plain.Text(h.Label, 0), "?")}, [2]string{"request", request(info, h.Note)},
+		lines = append(lines, [2]string{}, [2]string{role, cmp.Or(plain.Text(h.Label, 0), "?")}, [2]string{"request", request(info, h.Note)},
 			[2]string{"since", since(h.Since)}, [2]string{"left", plain.Duration(h.Remaining)})
 	}
 	for _, w := range info.Line {
@@ -209,11 +209,11 @@ func (c *command) printHints(hints []hint) error {
 		if strings.HasPrefix(h.key, "-") {
 			command += "-- " // Otherwise the key is parsed as a flag.
 		}
-		who := "held by "
+		state := "held by "
 		if h.Completed {
-			who = "done by "
+			state = "done by "
 		}
-		if _, err := fmt.Fprintf(c.out, "  %s   # %s\n", command+plain.Key(h.key), who+plain.Text(h.Label, 0)); err != nil {
+		if _, err := fmt.Fprintf(c.out, "  %s   # %s\n", command+plain.Key(h.key), state+plain.Text(h.Label, 0)); err != nil {
 			return err
 		}
 	}

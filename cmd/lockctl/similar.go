@@ -37,7 +37,8 @@ func (s *store) findSimilar(ctx context.Context, key string) (found []hint) {
 		return nil
 	}
 
-	// A prefix has one while there are waiters, and for a week after a release.
+	// Auxiliary keys reveal the prefixes in use. A prefix has one while there are waiters, and for a
+	// week after a release.
 	auxiliaryKeys, _ := s.scanAll(ctx, "*"+driver.ReservedPrefix+"*")
 	engine, err := core.New(core.Redis(s.rdb))
 	if err != nil {
@@ -77,7 +78,8 @@ func (s *store) prefixOf(name string, auxiliaryKeys []string) (prefix string) {
 func isSimilar(name, key string) bool {
 	word, value := lastWords(name)
 	wanted, wantedValue := lastWords(key)
-	return value == wantedValue && (strings.Contains(word, wanted) || word != "" && strings.Contains(wanted, word))
+	wordsOverlap := strings.Contains(word, wanted) || word != "" && strings.Contains(wanted, word)
+	return value == wantedValue && wordsOverlap
 }
 
 // lastWords splits "shop:Order:42" into "order" and "42".

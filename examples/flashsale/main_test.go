@@ -39,7 +39,7 @@ func checkOutput(t *testing.T, addr string) {
 	}
 }
 
-func TestBar(t *testing.T) {
+func TestBar_RedrawsOncePerColumn(t *testing.T) {
 	var out bytes.Buffer
 	b := newBar(&out, "per SKU", 80)
 	b.out = &out // as if it were a terminal

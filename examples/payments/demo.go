@@ -68,8 +68,8 @@ func crashAndRetry(ctx context.Context, out io.Writer, cfg config, db *store, pr
 	return nil
 }
 
-func startInstance(cfg config, protection, fate string) (_ *demo.Process, addr string, err error) {
-	process, err := demo.Start(cfg.redisAddr, cfg.postgresURL, cfg.sqliteFile, protection, fate)
+func startInstance(cfg config, protection, afterCommit string) (_ *demo.Process, addr string, err error) {
+	process, err := demo.Start(cfg.redisAddr, cfg.postgresURL, cfg.sqliteFile, protection, afterCommit)
 	if err != nil {
 		return nil, "", err
 	}
@@ -84,7 +84,7 @@ func startInstance(cfg config, protection, fate string) (_ *demo.Process, addr s
 // runInstance is the main function of a process that startInstance has started.
 func runInstance(ctx context.Context, out io.Writer, args []string) error {
 	cfg := config{listenAddr: "127.0.0.1:0", redisAddr: args[0], postgresURL: args[1], sqliteFile: args[2]}
-	protection, fate := args[3], args[4]
+	protection, afterCommit := args[3], args[4]
 
 	db, err := openStore(ctx, cfg)
 	if err != nil {
@@ -98,7 +98,7 @@ func runInstance(ctx context.Context, out io.Writer, args []string) error {
 	}
 	return serve(ctx, out, cfg, db, func(ctx context.Context, order, cents int64) (payment, error) {
 		paid, err := pay(ctx, order, cents)
-		if err == nil && fate == killAfterCommit {
+		if err == nil && afterCommit == killAfterCommit {
 			err = killThisProcess()
 		}
 		return paid, err

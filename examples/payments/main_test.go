@@ -63,7 +63,7 @@ func checkDemo(t *testing.T, redisAddr, postgresURL string) {
 	}
 }
 
-func TestServe(t *testing.T) {
+func TestServe_Responses(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	ctx, stop := context.WithCancel(t.Context())
@@ -95,7 +95,8 @@ func TestServe(t *testing.T) {
 	first := post("42", "a", `{"cents": 10000}`, http.StatusCreated)
 	post("42", "b", `{"cents": 1}`, http.StatusConflict)
 
-	// The database alone refuses another request under the key, and answers the retry.
+	// The database alone refuses another request under the key, and returns the first payment
+	// to the retry.
 	server.Client().FlushAll(t.Context())
 	post("42", "a", `{"cents": 5}`, http.StatusUnprocessableEntity)
 	if retry := post("42", "a", `{"cents": 10000}`, http.StatusCreated); retry != first {

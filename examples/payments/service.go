@@ -21,8 +21,8 @@ import (
 )
 
 const (
-	// lockTTL is how long a dead instance blocks its orders. It is short so that the demonstration
-	// is; the default of 30 s suits most services.
+	// lockTTL is how long a dead instance blocks its orders. It is short to keep the demonstration
+	// quick. The default of 30 s suits most services.
 	lockTTL = 2 * time.Second
 	// idempotencyWindow is how long a client may retry. It applies to Redis and to the database.
 	idempotencyWindow = 24 * time.Hour

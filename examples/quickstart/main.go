@@ -54,7 +54,7 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	defer core.SetDefault(nil)
 
 	if *serve != "" {
-		return stayUp(ctx, out, service(), *serve)
+		return serveUntilDone(ctx, out, service(), *serve)
 	}
 	return demonstrate(out, service())
 }
@@ -97,7 +97,7 @@ func create(c *gin.Context) {
 	c.JSON(http.StatusCreated, gin.H{"order": lastOrder.Add(1)})
 }
 
-func stayUp(ctx context.Context, out io.Writer, handler http.Handler, addr string) error {
+func serveUntilDone(ctx context.Context, out io.Writer, handler http.Handler, addr string) error {
 	listener, err := net.Listen("tcp", addr)
 	if err != nil {
 		return err
@@ -117,8 +117,8 @@ func stayUp(ctx context.Context, out io.Writer, handler http.Handler, addr strin
 	return <-ended // the locks are closed only after the running requests have finished
 }
 
-// demonstrate posts 50 payments of order 42 and one each of 20 others, all at once, and then 50 times the same new order. It
-// prints the responses.
+// demonstrate posts 50 payments of order 42 and one each of 20 others, all at once. Then it
+// posts the same new order 50 times, and prints the responses.
 func demonstrate(out io.Writer, handler http.Handler) error {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -18,7 +18,7 @@ const want = "order 42: 1 handled, 49 refused; other orders: 20 handled"
 
 func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
 
-// The second run must not meet the first one's cooldowns.
+// The second run must not be rejected by the first one's cooldowns.
 func TestRun_RealRedis(t *testing.T) {
 	addr := redistest.Start(t).Addr()
 	checkOutput(t, addr)

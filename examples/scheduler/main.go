@@ -94,13 +94,13 @@ func (s *observer) record(e event) {
 	switch e.kind {
 	case "makes", "has": // the lines of two workers may come in either order
 		if s.report != 0 && e.number != s.report {
-			s.violation = fmt.Errorf("the report of the night was made twice: %s %s %d, another %d", e.worker, e.kind, e.number, s.report)
+			s.violation = fmt.Errorf("the nightly report was made twice: %s %s %d, another %d", e.worker, e.kind, e.number, s.report)
 		}
 		s.report = e.number
 		if e.kind == "has" {
 			s.reportCopies++
 		}
-		s.printf("%s %s the report of the night", e.worker, e.kind)
+		s.printf("%s %s the nightly report", e.worker, e.kind)
 	case "leads":
 		if e.number <= s.fence {
 			s.violation = fmt.Errorf("%s leads with fence %d after %d", e.worker, e.number, s.fence)

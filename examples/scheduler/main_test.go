@@ -35,8 +35,8 @@ func checkRun(t *testing.T, addr string) {
 		t.Fatalf("%v\n%s", err, out.String())
 	}
 	t.Log("\n" + out.String())
-	if made, has := strings.Count(out.String(), " makes the report of the night\n"), strings.Count(out.String(), " has the report of the night\n"); made != 1 || has != 3 {
-		t.Errorf("the report of the night was made %d times, and %d workers have it", made, has)
+	if made, has := strings.Count(out.String(), " makes the nightly report\n"), strings.Count(out.String(), " has the nightly report\n"); made != 1 || has != 3 {
+		t.Errorf("the nightly report was made %d times, and %d workers have it", made, has)
 	}
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	last := summary.FindStringSubmatch(lines[len(lines)-1])

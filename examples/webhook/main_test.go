@@ -9,11 +9,11 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-func TestOnEmbeddedRedis(t *testing.T) { expect(t, "") }
+func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
 
-func TestOnRealRedis(t *testing.T) { expect(t, redistest.Start(t).Addr()) }
+func TestRun_RealRedis(t *testing.T) { checkOutput(t, redistest.Start(t).Addr()) }
 
-func expect(t *testing.T, addr string) {
+func checkOutput(t *testing.T, addr string) {
 	var out bytes.Buffer
 	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
 		t.Fatal(err)

@@ -22,30 +22,30 @@ import (
 func compile(programs []string) ([]error, error) {
 	fset := token.NewFileSet()
 	var files []*ast.File
-	var wrong []error
+	var problems []error
 	for _, text := range programs {
 		file, err := parser.ParseFile(fset, "block.go", text, parser.SkipObjectResolution)
 		if err != nil {
-			wrong = append(wrong, err)
+			problems = append(problems, err)
 			continue
 		}
 		files = append(files, file)
 	}
-	exports, err := compiled(imported(files))
+	exports, err := exportFiles(importPaths(files))
 	if err != nil {
 		return nil, err
 	}
 	config := types.Config{
 		Importer: importer.ForCompiler(fset, "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) }),
-		Error:    func(err error) { wrong = append(wrong, err) },
+		Error:    func(err error) { problems = append(problems, err) },
 	}
 	for _, file := range files {
 		_, _ = config.Check(file.Name.Name, fset, []*ast.File{file}, nil) // errors go to config.Error
 	}
-	return wrong, nil
+	return problems, nil
 }
 
-func imported(files []*ast.File) []string {
+func importPaths(files []*ast.File) []string {
 	var paths []string
 	for _, file := range files {
 		for _, spec := range file.Imports {
@@ -58,8 +58,8 @@ func imported(files []*ast.File) []string {
 	return slices.Compact(paths)
 }
 
-// compiled returns the export data file of each package in paths and of its dependencies.
-func compiled(paths []string) (map[string]string, error) {
+// exportFiles returns the export data file of each package in paths and of its dependencies.
+func exportFiles(paths []string) (map[string]string, error) {
 	cmd := exec.Command("go", append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)
 	cmd.Dir = root
 	out, err := cmd.Output()

@@ -16,21 +16,21 @@ func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 func allPages(t *testing.T) []page {
 	t.Helper()
-	all, err := pages(root)
+	all, err := readPages(root)
 	if err != nil || len(all) < 10 {
 		t.Fatalf("%d pages, %v", len(all), err)
 	}
 	return all
 }
 
-// originalPages leaves out the translation. TestTranslation checks that its code is the same.
+// originalPages leaves out the translation. TestTranslation_MatchesREADME checks that its code is the same.
 func originalPages(t *testing.T) []page {
 	t.Helper()
 	return slices.DeleteFunc(allPages(t), func(p page) bool { return strings.HasSuffix(p.name, ".zh-CN.md") })
 }
 
 // Complete programs compile as they are, and fragments with the declarations of wrap.go.
-func TestGoBlocksCompile(t *testing.T) {
+func TestGoBlocks_Compile(t *testing.T) {
 	t.Parallel()
 	var programs []string
 	for _, p := range allPages(t) {
@@ -49,17 +49,17 @@ func TestGoBlocksCompile(t *testing.T) {
 	if len(programs) < 30 {
 		t.Fatalf("found %d blocks", len(programs))
 	}
-	wrong, err := compile(programs)
+	problems, err := compile(programs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, err := range wrong {
+	for _, err := range problems {
 		t.Error(err)
 	}
 }
 
 // Links within the repository lead to files, and anchors to headings.
-func TestLinks(t *testing.T) {
+func TestLinks_Resolve(t *testing.T) {
 	t.Parallel()
 	all := allPages(t)
 	slugs := map[string]map[string]bool{}
@@ -78,7 +78,7 @@ func TestLinks(t *testing.T) {
 			n++
 			file, anchor := l.resolve(p.name)
 			if _, err := os.Stat(filepath.Join(root, file)); err != nil {
-				t.Errorf("%s:%d: %s leads nowhere", p.name, l.line, l.target)
+				t.Errorf("%s:%d: %s does not exist", p.name, l.line, l.target)
 			} else if anchor != "" && !slugs[file][anchor] {
 				t.Errorf("%s:%d: %s: no such heading", p.name, l.line, l.target)
 			}
@@ -90,7 +90,7 @@ func TestLinks(t *testing.T) {
 }
 
 // The tests that the safety page cites exist.
-func TestSafetyPageCitesExistingTests(t *testing.T) {
+func TestSafetyPage_CitesExistingTests(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile(filepath.Join(root, "docs", "safety.md"))
 	if err != nil {
@@ -122,7 +122,7 @@ func TestSafetyPageCitesExistingTests(t *testing.T) {
 }
 
 // Each alert links to an existing runbook section.
-func TestRunbooks(t *testing.T) {
+func TestAlerts_LinkToRunbooks(t *testing.T) {
 	t.Parallel()
 	rules, err := os.ReadFile(filepath.Join(root, "docs", "observability", "rules.yml"))
 	if err != nil {
@@ -143,7 +143,7 @@ func TestRunbooks(t *testing.T) {
 }
 
 // The helpers of this package detect broken input.
-func TestHelpers(t *testing.T) {
+func TestHelpers_DetectBrokenInput(t *testing.T) {
 	p := readPage("docs/x.md", "# A & B: `c`…\n[a](y.md#z) `[no](link)`\n```go\nx := 1\n```\n")
 	if !p.slugs["a--b-c"] || len(p.links) != 1 || len(p.blocks) != 1 || p.blocks[0].line != 4 {
 		t.Errorf("%+v", p)
@@ -162,8 +162,8 @@ func TestHelpers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wrong, err := compile([]string{text, "package main\nfunc main() {}"})
-	if err != nil || len(wrong) == 0 || !strings.HasPrefix(wrong[0].Error(), "docs/x.md:4") {
-		t.Error(wrong, err)
+	problems, err := compile([]string{text, "package main\nfunc main() {}"})
+	if err != nil || len(problems) == 0 || !strings.HasPrefix(problems[0].Error(), "docs/x.md:4") {
+		t.Error(problems, err)
 	}
 }

@@ -17,7 +17,7 @@ var publicPackages = []string{
 }
 
 // A reader can copy an example from pkg.go.dev only if it imports nothing internal.
-func TestExamplesImportNothingInternal(t *testing.T) {
+func TestExamples_ImportNothingInternal(t *testing.T) {
 	t.Parallel()
 	for _, pkg := range publicPackages {
 		files, err := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))
@@ -40,7 +40,7 @@ func TestExamplesImportNothingInternal(t *testing.T) {
 }
 
 // Methods are not checked: they appear in the examples of their constructors.
-func TestEveryFunctionHasAnExample(t *testing.T) {
+func TestExamples_CoverEveryFunction(t *testing.T) {
 	t.Parallel()
 	for _, pkg := range publicPackages {
 		functions, examples := declaredIn(t, filepath.Join(root, pkg))

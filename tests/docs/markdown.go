@@ -12,7 +12,7 @@ import (
 
 // page is one file of Markdown.
 type page struct {
-	name   string // slashed, from the root of the repository
+	name   string // relative to the root of the repository, with slashes
 	blocks []block
 	links  []link
 	slugs  map[string]bool // of its headings
@@ -31,8 +31,8 @@ type link struct {
 	target string
 }
 
-// pages reads all documentation below root.
-func pages(root string) ([]page, error) {
+// readPages reads all documentation below root.
+func readPages(root string) ([]page, error) {
 	var all []page
 	err := filepath.WalkDir(root, func(file string, entry fs.DirEntry, err error) error {
 		if err != nil {

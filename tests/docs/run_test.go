@@ -32,12 +32,12 @@ const testTimeout = 5 * time.Minute
 
 // Every command in a shell block works. Examples have their own tests, and some commands would install
 // something or run this test again, so those are only checked to exist.
-func TestCommandsWork(t *testing.T) {
+func TestShellCommands_Work(t *testing.T) {
 	t.Parallel()
 	addr := startRedis(t)
 	listen := freePort(t)
-	locks := lockShop(t, addr)
-	here := strings.NewReplacer(docRedis, addr, "localhost"+docListen, "127.0.0.1"+listen, " "+docListen, " 127.0.0.1"+listen)
+	locks := newShopLocks(t, addr)
+	toTestServers := strings.NewReplacer(docRedis, addr, "localhost"+docListen, "127.0.0.1"+listen, " "+docListen, " 127.0.0.1"+listen)
 	seen := map[string]bool{}
 	for _, p := range allPages(t) {
 		for _, b := range p.blocks {
@@ -55,7 +55,7 @@ func TestCommandsWork(t *testing.T) {
 					if _, err := locks.Acquire(t.Context(), "order:42"); err != nil && !errors.Is(err, core.ErrNotAcquired) {
 						t.Fatal(err) // commands inspect this order, and one force-releases it
 					}
-					if err := try(t, strings.Fields(here.Replace(command)), "127.0.0.1"+listen, locks); err != nil {
+					if err := checkCommand(t, strings.Fields(toTestServers.Replace(command)), "127.0.0.1"+listen, locks); err != nil {
 						t.Errorf("%s:%d: %v", b.page, b.line+i, err)
 					}
 				})
@@ -67,26 +67,26 @@ func TestCommandsWork(t *testing.T) {
 	}
 }
 
-// try runs a command, or checks that its target exists.
-func try(t *testing.T, words []string, listen string, locks *core.Locks) error {
+// checkCommand runs a command, or checks that its target exists.
+func checkCommand(t *testing.T, words []string, listen string, locks *core.Locks) error {
 	if words[0] == "lockctl" { // installed by a command before
 		words = append([]string{"go", "run", "./cmd/lockctl"}, words[1:]...)
 	}
 	switch name := strings.Join(words[:2], " "); name {
 	case "go run":
-		if endless(words) {
-			return firstLine(t, executable(t, words[2]), words[3:]...)
+		if runsForever(words) {
+			return runUntilFirstLine(t, buildPackage(t, words[2]), words[3:]...)
 		}
 		if strings.HasPrefix(words[2], "./examples/") {
 			_, err := os.Stat(filepath.Join(root, words[2], "main_test.go"))
 			return err
 		}
-		return output(t, words[0], words[1:]...)
+		return runCommand(t, words[0], words[1:]...)
 	case "go get", "go install":
 		path, _, _ := strings.Cut(words[2], "@")
 		folder, ours := strings.CutPrefix(path, module)
 		if _, err := os.Stat(filepath.Join(root, folder)); err != nil || !ours {
-			return fmt.Errorf("%s is not ours, %w", words[2], err)
+			return fmt.Errorf("%s is not a package of this repository: %w", words[2], err)
 		}
 	case "go mod":
 		if words[2] == "edit" && words[4] != module+"=../latchkit" {
@@ -96,7 +96,7 @@ func try(t *testing.T, words []string, listen string, locks *core.Locks) error {
 		_, err := os.Stat(filepath.Join(root, words[2]))
 		return err
 	case "curl -i":
-		serve(t, listen, exec.Command(executable(t, "./examples/quickstart"), "-serve", listen))
+		startService(t, listen, exec.Command(buildPackage(t, "./examples/quickstart"), "-serve", listen))
 		resp, err := http.Post("http://"+words[len(words)-1], "", nil)
 		if err != nil {
 			return err
@@ -105,14 +105,14 @@ func try(t *testing.T, words []string, listen string, locks *core.Locks) error {
 	case "curl -H": // the debug page
 		server := httptest.NewServer(httplock.DebugHandler(locks))
 		defer server.Close()
-		there, err := url.Parse(strings.Trim(words[len(words)-1], "'"))
+		target, err := url.Parse(strings.Trim(words[len(words)-1], "'"))
 		if err != nil {
 			return err
 		}
-		return getJSON(t.Context(), server.URL+there.RequestURI())
+		return getJSON(t.Context(), server.URL+target.RequestURI())
 	default:
 		if words[0] != "make" {
-			return fmt.Errorf("no way is known to test %q", name)
+			return fmt.Errorf("checkCommand has no case for %q", name)
 		}
 		makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
 		if err != nil || !regexp.MustCompile(`(?m)^`+words[1]+`:`).Match(makefile) {
@@ -122,12 +122,12 @@ func try(t *testing.T, words []string, listen string, locks *core.Locks) error {
 	return nil
 }
 
-// endless reports whether a command runs until it is interrupted.
-func endless(words []string) bool {
+// runsForever reports whether a command runs until it is interrupted.
+func runsForever(words []string) bool {
 	return slices.Contains(words, "-serve") || slices.Contains(words, "watch")
 }
 
-func output(t *testing.T, name string, args ...string) error {
+func runCommand(t *testing.T, name string, args ...string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
@@ -138,13 +138,13 @@ func output(t *testing.T, name string, args ...string) error {
 		return fmt.Errorf("%w\n%s", err, out)
 	}
 	if len(bytes.TrimSpace(out)) == 0 {
-		return fmt.Errorf("it prints nothing")
+		return errors.New("the command printed nothing")
 	}
 	return nil
 }
 
-// firstLine runs an endless command until it prints a line.
-func firstLine(t *testing.T, program string, args ...string) error {
+// runUntilFirstLine runs an endless command until it prints a line.
+func runUntilFirstLine(t *testing.T, program string, args ...string) error {
 	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, program, args...)
@@ -157,16 +157,16 @@ func firstLine(t *testing.T, program string, args ...string) error {
 	}
 	lines := bufio.NewScanner(stdout)
 	if !lines.Scan() {
-		err = fmt.Errorf("it prints nothing: %w", lines.Err())
+		err = fmt.Errorf("the command printed nothing: %w", lines.Err())
 	}
 	_ = cmd.Process.Kill()
 	_ = cmd.Wait()
 	return err
 }
 
-// executable returns the program of a package. go run builds it and keeps it in its cache, where the second run finds it;
-// that of the first run is gone with it.
-func executable(t *testing.T, args ...string) string {
+// buildPackage returns the path of a package's executable in the build cache, which saves linking
+// it again. The first go run reports a temporary path that it deletes, and the second the cached one.
+func buildPackage(t *testing.T, args ...string) string {
 	t.Helper()
 	for range 2 {
 		cmd := exec.CommandContext(t.Context(), "go", append([]string{"run", "-exec", "echo"}, args...)...)
@@ -177,18 +177,18 @@ func executable(t *testing.T, args ...string) string {
 		if err != nil {
 			t.Fatalf("%v\n%s", err, &stderr)
 		}
-		if program := strings.TrimSpace(string(out)); exists(program) {
+		if program := strings.TrimSpace(string(out)); fileExists(program) {
 			return program
 		}
 	}
-	t.Fatalf("go run keeps no program of %v", args)
+	t.Fatalf("go run did not cache the executable of %v", args)
 	return ""
 }
 
-func exists(file string) bool { _, err := os.Stat(file); return err == nil }
+func fileExists(file string) bool { _, err := os.Stat(file); return err == nil }
 
 // The documented nightly job runs on one of three instances. Each tries once, whatever the hour.
-func TestNightlyJobRunsOnce(t *testing.T) {
+func TestNightlyJob_RunsOnce(t *testing.T) {
 	t.Parallel()
 	addr := startRedis(t)
 	text, err := os.ReadFile(filepath.Join(root, "docs", "jobs.md"))
@@ -197,8 +197,8 @@ func TestNightlyJobRunsOnce(t *testing.T) {
 	}
 	job := readPage("docs/jobs.md", string(text)).blocks[0]
 	job.text = strings.NewReplacer("time.Sleep(10 * time.Minute)", "exit()", "now.Hour() < 2", "now.Hour() < 0").Replace(job.text)
-	program := programOf(t, job)
-	said := make(chan string)
+	program := buildProgram(t, job)
+	outputs := make(chan string)
 	for range 3 {
 		go func() {
 			cmd := exec.CommandContext(t.Context(), program)
@@ -207,11 +207,11 @@ func TestNightlyJobRunsOnce(t *testing.T) {
 			if err != nil {
 				t.Error(err)
 			}
-			said <- string(out)
+			outputs <- string(out)
 		}()
 	}
-	if all := <-said + <-said + <-said; strings.Count(all, "\n") != 1 || !strings.Contains(all, "making the report") {
-		t.Errorf("three machines say\n%s", all)
+	if all := <-outputs + <-outputs + <-outputs; strings.Count(all, "\n") != 1 || !strings.Contains(all, "making the report") {
+		t.Errorf("three instances printed\n%s", all)
 	}
 }
 
@@ -230,8 +230,8 @@ func getJSON(ctx context.Context, url string) error {
 	return json.NewDecoder(resp.Body).Decode(&page)
 }
 
-// lockShop returns an engine with the prefix that the documented commands use.
-func lockShop(t *testing.T, addr string) *core.Locks {
+// newShopLocks returns an engine with the prefix that the documented commands use.
+func newShopLocks(t *testing.T, addr string) *core.Locks {
 	t.Helper()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	t.Cleanup(func() { _ = rdb.Close() })
@@ -257,7 +257,7 @@ func startRedis(t *testing.T) string {
 	return addr
 }
 
-// freePort returns a port that nobody listens on, with a colon before it.
+// freePort returns a port that is reserved for the test, with a colon before it.
 func freePort(t *testing.T) string {
 	t.Helper()
 	return fmt.Sprintf(":%d", redistest.Port(t))

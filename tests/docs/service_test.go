@@ -22,8 +22,8 @@ const (
 	docListen = ":8080"
 )
 
-// services returns the blocks that are complete HTTP services.
-func services(t *testing.T) (all []block) {
+// serviceBlocks returns the blocks that are complete HTTP services.
+func serviceBlocks(t *testing.T) (all []block) {
 	for _, p := range originalPages(t) {
 		for _, b := range p.blocks {
 			if b.lang == "go" && strings.HasPrefix(b.text, "package main") && strings.Contains(b.text, docListen) {
@@ -38,20 +38,20 @@ func services(t *testing.T) (all []block) {
 }
 
 // On SIGTERM a service finishes the request in progress, releases its lock, and exits.
-func TestServicesServeAndStop(t *testing.T) {
+func TestServices_GracefulShutdown(t *testing.T) {
 	t.Parallel()
 	addr := startRedis(t)
-	locks := lockShop(t, addr)
-	for i, b := range services(t) {
+	locks := newShopLocks(t, addr)
+	for i, b := range serviceBlocks(t) {
 		t.Run(fmt.Sprintf("%s:%d", b.page, b.line), func(t *testing.T) {
 			listen := "127.0.0.1" + freePort(t)
-			service := serve(t, listen, exec.Command(programOf(t, b)), "DOC_REDIS="+addr, "DOC_LISTEN="+listen)
-			if status := pay(t, listen, "42"); status != http.StatusOK {
+			service := startService(t, listen, exec.Command(buildProgram(t, b)), "DOC_REDIS="+addr, "DOC_LISTEN="+listen)
+			if status := postPayment(t, listen, "42"); status != http.StatusOK {
 				t.Fatalf("a payment got status %d", status)
 			}
 			slow := fmt.Sprintf("slow%d", i)
-			answer := make(chan int)
-			go func() { answer <- pay(t, listen, slow) }()
+			statuses := make(chan int)
+			go func() { statuses <- postPayment(t, listen, slow) }()
 			for begun := time.Now(); ; time.Sleep(time.Millisecond) {
 				if info, err := locks.Inspect(t.Context(), "order:"+slow); err == nil && info.Held {
 					break
@@ -62,19 +62,19 @@ func TestServicesServeAndStop(t *testing.T) {
 			if err := service.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
-			if status := <-answer; status != http.StatusOK {
+			if status := <-statuses; status != http.StatusOK {
 				t.Errorf("a payment under way got status %d", status)
 			}
 			select {
 			case <-service.ended:
 				if !service.cmd.ProcessState.Success() {
-					t.Errorf("it ends with %v\n%s", service.cmd.ProcessState, service.out)
+					t.Errorf("the service exited with %v\n%s", service.cmd.ProcessState, service.out)
 				}
 			case <-time.After(10 * time.Second):
-				t.Errorf("it does not end\n%s", service.out)
+				t.Errorf("the service did not exit\n%s", service.out)
 			}
 			if lease, err := locks.Acquire(t.Context(), "order:"+slow); err != nil {
-				t.Errorf("it leaves the order locked: %v", err)
+				t.Errorf("the service left the order locked: %v", err)
 			} else {
 				_ = lease.Release(t.Context())
 			}
@@ -84,22 +84,22 @@ func TestServicesServeAndStop(t *testing.T) {
 }
 
 // A service responds with 503 at once if Redis refuses connections.
-func TestServicesWithoutRedis(t *testing.T) {
+func TestServices_RedisDown(t *testing.T) {
 	t.Parallel()
-	for _, b := range services(t) {
+	for _, b := range serviceBlocks(t) {
 		t.Run(fmt.Sprintf("%s:%d", b.page, b.line), func(t *testing.T) {
 			listen := "127.0.0.1" + freePort(t)
-			serve(t, listen, exec.Command(programOf(t, b)), "DOC_REDIS=127.0.0.1"+freePort(t), "DOC_LISTEN="+listen)
-			least := testTimeout
+			startService(t, listen, exec.Command(buildProgram(t, b)), "DOC_REDIS=127.0.0.1"+freePort(t), "DOC_LISTEN="+listen)
+			fastest := testTimeout
 			for range 5 { // a busy machine may delay some of them
 				begun := time.Now()
-				if status := pay(t, listen, "42"); status != http.StatusServiceUnavailable {
+				if status := postPayment(t, listen, "42"); status != http.StatusServiceUnavailable {
 					t.Fatalf("without Redis a payment got status %d", status)
 				}
-				least = min(least, time.Since(begun))
+				fastest = min(fastest, time.Since(begun))
 			}
-			if least > 300*time.Millisecond {
-				t.Errorf("the answer takes %v", least)
+			if fastest > 300*time.Millisecond {
+				t.Errorf("the fastest response took %v", fastest)
 			}
 		})
 	}
@@ -107,7 +107,7 @@ func TestServicesWithoutRedis(t *testing.T) {
 }
 
 // Every documented client fails fast if Redis is down. By default go-redis dials five times.
-func TestClientsGiveUpAtOnce(t *testing.T) {
+func TestRedisClients_DialOnce(t *testing.T) {
 	t.Parallel()
 	n := 0
 	for _, p := range allPages(t) {
@@ -128,7 +128,7 @@ func TestClientsGiveUpAtOnce(t *testing.T) {
 }
 
 // Every documented gRPC stream has a time limit. Without one, an idle client keeps its lock.
-func TestStreamsHaveALimit(t *testing.T) {
+func TestStreams_HaveMaxHold(t *testing.T) {
 	t.Parallel()
 	n := 0
 	for _, p := range allPages(t) {
@@ -146,7 +146,7 @@ func TestStreamsHaveALimit(t *testing.T) {
 	}
 }
 
-func pay(t *testing.T, listen, order string) (status int) {
+func postPayment(t *testing.T, listen, order string) (status int) {
 	resp, err := http.Post("http://"+listen+"/orders/"+order+"/pay", "", nil)
 	if err != nil {
 		t.Error(err)
@@ -159,12 +159,12 @@ func pay(t *testing.T, listen, order string) (status int) {
 
 type process struct {
 	cmd   *exec.Cmd
-	out   *bytes.Buffer // to be read when it has ended
+	out   *bytes.Buffer // must not be read before ended is closed
 	ended chan struct{}
 }
 
-// serve runs a server until the test ends, and returns when it listens.
-func serve(t *testing.T, addr string, cmd *exec.Cmd, env ...string) process {
+// startService runs a server until the test ends, and returns when it listens.
+func startService(t *testing.T, addr string, cmd *exec.Cmd, env ...string) process {
 	t.Helper()
 	p := process{cmd, new(bytes.Buffer), make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = p.out, p.out
@@ -181,15 +181,15 @@ func serve(t *testing.T, addr string, cmd *exec.Cmd, env ...string) process {
 		}
 		select {
 		case <-p.ended:
-			t.Fatalf("it has ended\n%s", p.out)
+			t.Fatalf("the service exited before it listened\n%s", p.out)
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
 }
 
-// surroundingsOfPrograms is added to each program: its addresses, a way to exit, and slow orders that
+// programPrelude is added to each program: its addresses, a way to exit, and slow orders that
 // last until shortly after SIGTERM.
-const surroundingsOfPrograms = `package main
+const programPrelude = `package main
 
 import (
 	"os"
@@ -216,14 +216,14 @@ func paid(order string) string {
 }
 `
 
-var intoPrograms = strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen",
+var programRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen",
 	`c.Param("order")`, `paid(c.Param("order"))`, `r.PathValue("order")`, `paid(r.PathValue("order"))`)
 
-// programOf builds a block that is a program.
-func programOf(t *testing.T, b block) string {
+// buildProgram builds a block that is a program.
+func buildProgram(t *testing.T, b block) string {
 	t.Helper()
 	name := fmt.Sprintf("doc-%s-%d", strings.NewReplacer("/", "-", ".", "-").Replace(b.page), b.line)
-	return build(t, name, map[string]string{"main.go": intoPrograms.Replace(b.text), "surroundings.go": surroundingsOfPrograms})
+	return build(t, name, map[string]string{"main.go": programRewrites.Replace(b.text), "prelude.go": programPrelude})
 }
 
 // build compiles files and returns the executable. An overlay places them in this module, so they use
@@ -249,5 +249,5 @@ func build(t *testing.T, name string, files map[string]string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return executable(t, "-overlay", write("overlay.json", string(list)), "./tests/docs/"+name)
+	return buildPackage(t, "-overlay", write("overlay.json", string(list)), "./tests/docs/"+name)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // The statements on the fencing page run in SQLite, which accepts PostgreSQL's types and parameters.
-func TestFencingSQL(t *testing.T) {
+func TestFencingSQL_RejectsStaleTokens(t *testing.T) {
 	t.Parallel()
 	for _, p := range allPages(t) {
 		if p.name != "docs/fencing.md" {

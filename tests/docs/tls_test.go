@@ -18,8 +18,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// The program that locks over TLS does so, and says soon what is wrong where the server speaks none.
-func TestLocksOverTLS(t *testing.T) {
+// The documented TLS program takes a lock, and fails quickly against a server without TLS.
+func TestTLSProgram_WithAndWithoutTLS(t *testing.T) {
 	t.Parallel()
 	dir, port := t.TempDir(), freePort(t)
 	writeCertificate(t, dir)
@@ -34,7 +34,7 @@ func TestLocksOverTLS(t *testing.T) {
 	var program string
 	for _, b := range readPage("docs/redis.md", string(text)).blocks {
 		if strings.Contains(b.text, "TLSConfig") {
-			program = programOf(t, b)
+			program = buildProgram(t, b)
 		}
 	}
 	run := func(addr string) (string, error) {
@@ -49,7 +49,7 @@ func TestLocksOverTLS(t *testing.T) {
 	began := time.Now()
 	out, err := run(server.Addr())
 	if took := time.Since(began); err == nil || took > 10*time.Second || !strings.Contains(out, "backend unavailable") {
-		t.Errorf("without TLS it ends after %v with %v\n%s", took, err, out)
+		t.Errorf("without TLS it exited after %v with %v\n%s", took, err, out)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 )
 
 // The two READMEs have the same code, links and figures, paragraph by paragraph.
-func TestTranslation(t *testing.T) {
+func TestTranslation_MatchesREADME(t *testing.T) {
 	t.Parallel()
 	english, chinese := outlineOf(t, "README.md"), outlineOf(t, "README.zh-CN.md")
 	for i := range max(len(english), len(chinese)) {
@@ -22,19 +22,20 @@ func TestTranslation(t *testing.T) {
 			b = chinese[i]
 		}
 		if a != b {
-			t.Fatalf("README.md and README.zh-CN.md differ from here on. The one has\n%s\nand the other\n%s", a, b)
+			t.Fatalf("README.md and README.zh-CN.md differ. The original has\n%s\nand the translation\n%s", a, b)
 		}
 	}
 }
 
 var (
-	// marks are what a translation leaves as it is.
-	marks       = regexp.MustCompile("`[^`]+`|" + `\]\([^)]+\)|srcset="[^"]+"|src="[^"]+"|\d+(?:[.,]\d+)+|\d{3,}`)
-	comments    = regexp.MustCompile(`(^|\s+)(//|#) .*`)
-	ownLanguage = regexp.MustCompile(`\]\(README(\.zh-CN)?\.md\)`)
+	// marks match what a translation must not change: code, link targets and figures.
+	marks        = regexp.MustCompile("`[^`]+`|" + `\]\([^)]+\)|srcset="[^"]+"|src="[^"]+"|\d+(?:[.,]\d+)+|\d{3,}`)
+	comments     = regexp.MustCompile(`(^|\s+)(//|#) .*`)
+	languageLink = regexp.MustCompile(`\]\(README(\.zh-CN)?\.md\)`)
 )
 
-// outlineOf returns the marks of each paragraph, heading and row of a table, in order, and each line of code without its comment.
+// outlineOf returns the marks of each paragraph, heading and table row, in order, and each line of
+// code without its comment.
 func outlineOf(t *testing.T, page string) (outline []string) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, page))
@@ -45,8 +46,8 @@ func outlineOf(t *testing.T, page string) (outline []string) {
 	end := func() {
 		if text := strings.Join(paragraph, "\n"); text != "" {
 			level := text[:len(text)-len(strings.TrimLeft(text, "#"))]
-			found := marks.FindAllString(ownLanguage.ReplaceAllString(text, ""), -1)
-			slices.Sort(found) // another language has another order
+			found := marks.FindAllString(languageLink.ReplaceAllString(text, ""), -1)
+			slices.Sort(found) // word order differs between languages
 			outline = append(outline, level+"text with "+strings.Join(found, " "))
 		}
 		paragraph = nil
@@ -61,7 +62,7 @@ func outlineOf(t *testing.T, page string) (outline []string) {
 		case ok:
 			code = ""
 		case code == "mermaidcode":
-			outline = append(outline, code) // with labels in its language
+			outline = append(outline, code) // its labels are translated
 		case code != "":
 			outline = append(outline, comments.ReplaceAllString(line, ""))
 		default:

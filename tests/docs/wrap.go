@@ -31,8 +31,8 @@ var imports = map[string]string{
 
 const module = "github.com/latchkit/latchkit"
 
-// surroundings declares what a fragment may use without declaring it.
-const surroundings = `
+// fragmentPrelude declares what a fragment may use without declaring it.
+const fragmentPrelude = `
 var (
 	ctx    context.Context
 	rdb    redis.UniversalClient
@@ -71,8 +71,8 @@ func program(b block) (string, error) {
 	if strings.HasPrefix(b.text, "package ") {
 		return at + b.text, nil
 	}
-	if body := at + b.text; parses("package p\n" + body) {
-		return complete(surroundings + framework(b.text) + body)
+	if body := at + b.text; isValidGo("package p\n" + body) {
+		return addHeader(fragmentPrelude + frameworkPrelude(b.text) + body)
 	}
 	body := "func fragment() error {\n" + at + b.text
 	file, err := parser.ParseFile(token.NewFileSet(), b.page, "package p\n"+body+"\n}", 0)
@@ -80,34 +80,36 @@ func program(b block) (string, error) {
 		return "", err
 	}
 	fragment := file.Decls[len(file.Decls)-1].(*ast.FuncDecl)
-	for _, name := range declared(fragment.Body) {
+	for _, name := range declaredVariables(fragment.Body) {
 		body += "\n_ = " + name
 	}
-	return complete(surroundings + framework(b.text) + body + "\nreturn nil\n}")
+	return addHeader(fragmentPrelude + frameworkPrelude(b.text) + body + "\nreturn nil\n}")
 }
 
-func parses(text string) bool {
+func isValidGo(text string) bool {
 	_, err := parser.ParseFile(token.NewFileSet(), "", text, 0)
 	return err == nil
 }
 
-func framework(text string) string {
+func frameworkPrelude(text string) string {
 	for _, f := range frameworks {
-		if names(text, f.name) {
+		if usesPackage(text, f.name) {
 			return f.code
 		}
 	}
 	return ""
 }
 
-func names(text, pkg string) bool { return regexp.MustCompile(`\b` + pkg + `\.`).MatchString(text) }
+func usesPackage(text, pkg string) bool {
+	return regexp.MustCompile(`\b` + pkg + `\.`).MatchString(text)
+}
 
-// complete adds the package clause and the imports.
-func complete(text string) (string, error) {
+// addHeader adds the package clause and the imports.
+func addHeader(text string) (string, error) {
 	var head strings.Builder
 	head.WriteString("package p\n\nimport (\n")
 	for name, path := range imports {
-		if names(text, name) {
+		if usesPackage(text, name) {
 			fmt.Fprintf(&head, "\t%s %q\n", name, path)
 		}
 	}
@@ -115,8 +117,8 @@ func complete(text string) (string, error) {
 	return head.String() + text, nil
 }
 
-// declared returns the top-level variables of body. A fragment need not use them.
-func declared(body *ast.BlockStmt) []string {
+// declaredVariables returns the top-level variables of body. A fragment need not use them.
+func declaredVariables(body *ast.BlockStmt) []string {
 	var all []string
 	add := func(names ...*ast.Ident) {
 		for _, n := range names {

@@ -1,4 +1,4 @@
-// Package browsertest opens pages in a real headless Chromium, for tests of what people see. It speaks the DevTools
+// Package browsertest opens pages in a real headless Chromium, for UI tests. It speaks the DevTools
 // protocol over a pipe.
 //
 // Source: https://chromedevtools.github.io/devtools-protocol/
@@ -32,10 +32,10 @@ type Browser struct {
 	in io.Writer
 
 	mu      sync.Mutex
-	last    int
+	lastID  int
 	waiting map[int]chan reply
 	pages   map[string]*Page // by session
-	gone    chan struct{}
+	exited  chan struct{}
 }
 
 type reply struct {
@@ -47,11 +47,11 @@ type reply struct {
 func Start(t *testing.T) *Browser {
 	t.Helper()
 	if os.Getenv(Pictures) == "" {
-		t.Skipf("%s names no folder for pictures: make test-ui sets it", Pictures)
+		t.Skipf("%s is not set; run make test-ui", Pictures)
 	}
-	path := executable()
+	path := findChromium()
 	if path == "" {
-		t.Fatal("there is no Chromium: internal/tools/install-chromium.sh")
+		t.Fatal("Chromium is not installed; run internal/tools/install-chromium.sh")
 	}
 	toBrowser, in, err := os.Pipe()
 	if err != nil {
@@ -73,22 +73,22 @@ func Start(t *testing.T) *Browser {
 	}
 	toBrowser.Close()
 	fromBrowser.Close()
-	b := &Browser{in: in, waiting: make(map[int]chan reply), pages: make(map[string]*Page), gone: make(chan struct{})}
-	go b.listen(out)
+	b := &Browser{in: in, waiting: make(map[int]chan reply), pages: make(map[string]*Page), exited: make(chan struct{})}
+	go b.readMessages(out)
 	t.Cleanup(func() {
 		_, _ = b.call("", "Browser.close", nil)
 		in.Close()
-		<-b.gone
+		<-b.exited
 		out.Close()
 		_ = cmd.Wait() // The exit status does not matter.
 		if t.Failed() {
-			t.Logf("the browser said:\n%s", stderr.String())
+			t.Logf("browser output:\n%s", stderr.String())
 		}
 	})
 	return b
 }
 
-func executable() string {
+func findChromium() string {
 	for _, name := range []string{os.Getenv("LATCHKIT_CHROMIUM"), "chromium", "chromium-browser", "google-chrome"} {
 		if path, err := exec.LookPath(name); name != "" && err == nil {
 			return path
@@ -97,9 +97,9 @@ func executable() string {
 	return ""
 }
 
-// listen passes replies to their callers and events to their pages.
-func (b *Browser) listen(out io.Reader) {
-	defer close(b.gone)
+// readMessages passes replies to their callers and events to their pages.
+func (b *Browser) readMessages(out io.Reader) {
+	defer close(b.exited)
 	for in := bufio.NewReader(out); ; {
 		text, err := in.ReadBytes(0)
 		if err != nil {
@@ -130,8 +130,8 @@ func (b *Browser) listen(out io.Reader) {
 func (b *Browser) call(session, method string, params any) (json.RawMessage, error) {
 	replies := make(chan reply, 1)
 	b.mu.Lock()
-	b.last++
-	command := map[string]any{"id": b.last, "method": method}
+	b.lastID++
+	command := map[string]any{"id": b.lastID, "method": method}
 	if session != "" {
 		command["sessionId"] = session
 	}
@@ -140,7 +140,7 @@ func (b *Browser) call(session, method string, params any) (json.RawMessage, err
 	}
 	text, err := json.Marshal(command)
 	if err == nil {
-		b.waiting[b.last] = replies
+		b.waiting[b.lastID] = replies
 		_, err = b.in.Write(append(text, 0))
 	}
 	b.mu.Unlock()
@@ -153,8 +153,8 @@ func (b *Browser) call(session, method string, params any) (json.RawMessage, err
 			return nil, fmt.Errorf("%s: %s", method, r.Error.Message)
 		}
 		return r.Result, nil
-	case <-b.gone:
-		return nil, errors.New("the browser is gone")
+	case <-b.exited:
+		return nil, errors.New("the browser has exited")
 	case <-time.After(timeout):
 		return nil, fmt.Errorf("%s: no reply within %v", method, timeout)
 	}
@@ -234,12 +234,12 @@ func (p *Page) Want(condition string) {
 	p.t.Helper()
 	for deadline := time.Now().Add(timeout); p.Eval(condition) != true; time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			p.t.Fatalf("%s did not come true; the page is\n%v", condition, p.Eval("document.documentElement.innerText"))
+			p.t.Fatalf("%s did not become true; the page shows\n%v", condition, p.Eval("document.documentElement.innerText"))
 		}
 	}
 }
 
-// Screenshot writes a picture of the whole page.
+// Screenshot saves an image of the whole page.
 func (p *Page) Screenshot(name string) {
 	p.t.Helper()
 	text := p.do("Page.captureScreenshot", object{"format": "png", "captureBeyondViewport": true})["data"].(string)
