@@ -9,6 +9,8 @@ import (
 	"net"
 	"regexp"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 	"unicode/utf8"
@@ -18,6 +20,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
@@ -120,13 +123,10 @@ func startWaiter(t *testing.T, rdb *redis.Client, key string, opts ...core.Optio
 			t.Error(err)
 		}
 	}()
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(time.Millisecond) {
-		if info, err := locks.Inspect(t.Context(), key); err == nil && info.Waiters > 0 {
-			break
-		} else if time.Now().After(end) {
-			t.Fatalf("nobody waits: %+v, %v", info, err)
-		}
-	}
+	testwait.Until(t, "the waiter to be queued", func() bool {
+		info, err := locks.Inspect(t.Context(), key)
+		return err == nil && info.Waiters > 0
+	})
 	return func() {
 		if err := locks.Close(t.Context()); err != nil {
 			t.Error(err)
@@ -377,24 +377,33 @@ func (r *writeRecorder) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
+// stoppedRedis returns the address of a server that was killed. The test keeps its port reserved.
+func stoppedRedis(t *testing.T) string {
+	server := redistest.Start(t)
+	server.Kill()
+	return server.Addr()
+}
+
 func TestUsage_ShowsNoPassword(t *testing.T) {
-	t.Setenv("REDIS_URL", "redis://:secret@127.0.0.1:1")
+	addr := stoppedRedis(t)
+	t.Setenv("REDIS_URL", "redis://:secret@"+addr)
 	for _, arg := range []string{"-h", "-x", "lss"} {
 		var stderr bytes.Buffer
 		if err := run(t.Context(), []string{arg}, nil, &stderr, &stderr); strings.Contains(stderr.String(), "secret") {
 			t.Errorf("%s: %v\n%s", arg, err, &stderr)
 		}
 	}
-	if err := run(t.Context(), []string{"ls"}, nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), "127.0.0.1:1") {
+	if err := run(t.Context(), []string{"ls"}, nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), addr) {
 		t.Errorf("$REDIS_URL is not used: %v", err)
 	}
 }
 
 func TestUsage_InvalidArguments(t *testing.T) {
+	addr := stoppedRedis(t)
 	for _, args := range [][]string{
 		{}, {"list"}, {"show"}, {"show", "a", "b"}, {"force", ""}, {"ls", "a", "b"}, {"-every", "1ms", "watch"}, {"-x", "ls"},
 	} {
-		if out, err := lockctl(t, "127.0.0.1:1", "", args...); !errors.Is(err, errUsage) || !strings.Contains(out, "lockctl [flags] ls") {
+		if out, err := lockctl(t, addr, "", args...); !errors.Is(err, errUsage) || !strings.Contains(out, "lockctl [flags] ls") {
 			t.Errorf("%v: %v\n%s", args, err, out)
 		}
 	}
@@ -424,11 +433,10 @@ func TestShow_RedLockNode(t *testing.T) {
 	defer locks.Close(t.Context())
 	for want, opts := range map[string][]core.Option{"? (needs otellock": nil, tracetest.TraceID + "\n": {core.WithTracer(tracetest.Request)}} {
 		lease := mustAcquire(t, locks, "order:42", opts...)
-		for end := time.Now().Add(10 * time.Second); first.Client().Exists(t.Context(), "shop:order:42").Val() == 0; time.Sleep(time.Millisecond) {
-			if time.Now().After(end) { // the two others are a majority without this one, which has it a moment later
-				t.Fatal("the first node does not get the lock")
-			}
-		}
+		// The other two nodes are a majority, so the first may get the lock a moment later.
+		testwait.Until(t, "the first node to hold the lock", func() bool {
+			return nodes[0].Exists(t.Context(), "shop:order:42").Val() == 1
+		})
 		if out, err := lockctl(t, first.Addr(), "", "show", "order:42"); err != nil || !strings.Contains(out, "request  "+want) {
 			t.Errorf("%v\n%s", err, out)
 		}
@@ -447,51 +455,64 @@ func TestConnect_Sentinel(t *testing.T) {
 }
 
 func TestConnect_Refused(t *testing.T) {
-	_, err := lockctl(t, "127.0.0.1:1", "", "ls")
-	if err == nil || !strings.Contains(err.Error(), "cannot connect to Redis at 127.0.0.1:1: ") {
+	addr := stoppedRedis(t)
+	_, err := lockctl(t, addr, "", "ls")
+	if err == nil || !strings.Contains(err.Error(), "cannot connect to Redis at "+addr+": ") {
 		t.Error(err)
 	}
-	for _, addr := range []string{"redis://:secret@[", "user:secret@127.0.0.1:1"} {
-		if _, err = lockctl(t, addr, "", "ls"); err == nil || strings.Contains(err.Error(), "secret") {
+	for _, invalid := range []string{"redis://:secret@[", "user:secret@" + addr} {
+		if _, err = lockctl(t, invalid, "", "ls"); err == nil || strings.Contains(err.Error(), "secret") {
 			t.Error(err)
 		}
 	}
 }
 
-// A server without TLS never replies to a handshake. That must cost one timeout, not five.
-func TestConnect_ServerWithoutTLS(t *testing.T) {
-	t.Parallel()
-	listener, err := net.Listen("tcp", "127.0.0.1:0") // the system accepts for it
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer listener.Close()
-	began := time.Now()
-	if _, err := lockctl(t, "rediss://"+listener.Addr().String(), "", "ls"); err == nil || time.Since(began) > 9*time.Second {
-		t.Errorf("after %v: %v", time.Since(began), err)
-	}
-}
-
-// A server that requires TLS closes a plain connection. The error names the address that works.
-func TestConnect_ServerRequiresTLS(t *testing.T) {
+// listen calls handle for each connection to the returned address, until the test ends.
+func listen(t *testing.T, handle func(net.Conn)) (addr string) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+
+	var handlers sync.WaitGroup
+	handlers.Go(func() {
 		for {
 			conn, err := listener.Accept()
 			if err != nil {
 				return
 			}
-			_, _ = conn.Read(make([]byte, 4096))
-			conn.Close()
+			handlers.Go(func() {
+				defer conn.Close()
+				handle(conn)
+			})
 		}
-	}()
-	defer func() { listener.Close(); <-done }()
-	addr := listener.Addr().String()
+	})
+	t.Cleanup(func() {
+		listener.Close()
+		handlers.Wait()
+	})
+	return listener.Addr().String()
+}
+
+// A server without TLS never replies to a handshake. That must cost one timeout, not five.
+func TestConnect_ServerWithoutTLS(t *testing.T) {
+	t.Parallel()
+	var dials atomic.Int32
+	addr := listen(t, func(net.Conn) {
+		dials.Add(1)
+		<-t.Context().Done()
+	})
+
+	_, err := lockctl(t, "rediss://"+addr, "", "ls")
+	if n := dials.Load(); err == nil || n != 1 {
+		t.Errorf("got %v after %d dials, want an error after one", err, n)
+	}
+}
+
+// A server that requires TLS closes a plain connection. The error names the address that works.
+func TestConnect_ServerRequiresTLS(t *testing.T) {
+	addr := listen(t, func(conn net.Conn) { _, _ = conn.Read(make([]byte, 4096)) })
+
 	if _, err := lockctl(t, addr, "", "ls"); err == nil || !strings.Contains(err.Error(), "-redis rediss://"+addr) {
 		t.Error(err)
 	}
