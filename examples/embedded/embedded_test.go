@@ -61,11 +61,20 @@ func TestStart_KeysExpireOnTime(t *testing.T) {
 
 func TestStart_TimeAgreesWithTTL(t *testing.T) {
 	rdb, ctx := start(t), context.Background()
-	before := time.Now()
-	got := rdb.Time(ctx).Val()
-	if after := time.Now(); got.Before(before.Truncate(time.Microsecond)) || got.After(after) {
-		t.Errorf("TIME is %v, and it was between %v and %v", got, before, after)
+
+	// TIME follows the monotonic clock, so only its progress can be compared exactly. The wall clock
+	// may have been set since the program started.
+	began := time.Now()
+	earlier := rdb.Time(ctx).Val()
+	spin(5 * time.Millisecond)
+	advanced := rdb.Time(ctx).Val().Sub(earlier)
+	if elapsed := time.Since(began); advanced < 5*time.Millisecond || advanced > elapsed {
+		t.Errorf("TIME advanced by %v, want between 5ms and %v", advanced, elapsed)
 	}
+	if offset := began.Sub(earlier); offset.Abs() > time.Minute {
+		t.Errorf("TIME differs from the wall clock by %v", offset)
+	}
+
 	// Both are read in one script, at one instant, so their sum is constant.
 	script := redis.NewScript(`
 		local now = redis.call('TIME')

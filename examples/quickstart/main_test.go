@@ -8,10 +8,10 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 const want = "order 42: 1 handled, 49 refused; other orders: 20 handled"
@@ -62,11 +62,10 @@ func TestRun_GracefulShutdown(t *testing.T) {
 		}
 		paid <- a
 	}()
-	for deadline := time.Now().Add(10 * time.Second); rdb.Exists(t.Context(), "quickstart:order:42").Val() == 0; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the payment did not start")
-		}
-	}
+
+	// The cooldown key exists from the start of the payment and outlasts it, so polling cannot miss it.
+	const cooldownKey = "quickstart:POST /orders/:order/pay order:42"
+	testwait.Until(t, "the payment to start", func() bool { return rdb.Exists(t.Context(), cooldownKey).Val() == 1 })
 	end()
 	if a := <-paid; a.status != http.StatusOK {
 		t.Errorf("%+v", a)
@@ -74,7 +73,7 @@ func TestRun_GracefulShutdown(t *testing.T) {
 	if err := <-ended; err != nil {
 		t.Error(err)
 	}
-	if keys := rdb.Keys(context.Background(), "quickstart:*order:42").Val(); len(keys) != 1 || keys[0] != "quickstart:POST /orders/:order/pay order:42" {
+	if keys := rdb.Keys(context.Background(), "quickstart:*order:42").Val(); len(keys) != 1 || keys[0] != cooldownKey {
 		t.Errorf("left in Redis: %q", keys)
 	}
 }

@@ -32,18 +32,19 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(serve(out, spans, redisAddr), spans.finish(ctx, out))
+	return errors.Join(serve(ctx, out, spans, redisAddr), spans.finish(ctx, out))
 }
 
 // serve runs the shop and the order service for two payments. All spans have ended when it returns.
-func serve(out io.Writer, spans *telemetry, redisAddr string) error {
-	first, err := startOrders(redisAddr, spans.service("orders-1"))
+func serve(ctx context.Context, out io.Writer, spans *telemetry, redisAddr string) error {
+	proceed := make(chan struct{})
+	first, err := startOrders(redisAddr, spans.service("orders-1"), proceed)
 	if err != nil {
 		return err
 	}
 	defer first.stop()
 
-	second, err := startOrders(redisAddr, spans.service("orders-2"))
+	second, err := startOrders(redisAddr, spans.service("orders-2"), proceed)
 	if err != nil {
 		return err
 	}
@@ -57,27 +58,43 @@ func serve(out io.Writer, spans *telemetry, redisAddr string) error {
 
 	server := httptest.NewServer(shop)
 	defer server.Close()
-	return payTwice(out, server.URL, first.charging)
+
+	results := make(chan result, 2)
+	err = overlapPayments(ctx, server.URL, first, second, results)
+	close(proceed)
+	if err != nil {
+		return err
+	}
+
+	for range 2 {
+		r := <-results
+		if r.err != nil {
+			return r.err
+		}
+		fmt.Fprintf(out, "POST /orders/42/pay   %s   trace %s\n", r.status, r.trace)
+	}
+	return nil
 }
 
-// payTwice sends the second payment of the same order while the first is being charged.
-func payTwice(out io.Writer, url string, charging <-chan struct{}) error {
-	results := make(chan result, 2)
+// overlapPayments starts two payments of one order. It returns when the first holds the lock and the
+// second waits for it.
+func overlapPayments(ctx context.Context, url string, first, second *orders, results chan result) error {
 	pay := func() { results <- post(url + "/orders/42/pay") }
+
 	go pay()
 	select {
-	case <-charging:
-	case a := <-results:
-		return fmt.Errorf("the first payment ended before it charged the card: %w", a.err)
+	case <-first.charging:
+	case r := <-results:
+		return fmt.Errorf("the first payment ended before it charged the card: %w", r.err)
 	}
 
 	go pay()
-	for range 2 {
-		a := <-results
-		if a.err != nil {
-			return a.err
+	for !second.hasWaiter(ctx, "42") {
+		select {
+		case <-time.After(5 * time.Millisecond):
+		case r := <-results:
+			return fmt.Errorf("a payment ended before the second one waited for the lock: %w", r.err)
 		}
-		fmt.Fprintf(out, "POST /orders/42/pay   %s   trace %s\n", a.status, a.trace)
 	}
 	return nil
 }

@@ -22,14 +22,18 @@ const methodPay = "/shop.Orders/Pay"
 
 // orders is one replica of the order service.
 type orders struct {
-	addr     string
-	charging chan struct{} // signaled when a payment holds its lock
-	stop     func()
+	addr  string
+	locks *core.Locks
+	stop  func()
+
+	// A payment that holds its lock signals charging, and then waits until proceed is closed.
+	charging chan struct{}
+	proceed  <-chan struct{}
 
 	tracer trace.Tracer
 }
 
-func startOrders(redisAddr string, tp trace.TracerProvider) (*orders, error) {
+func startOrders(redisAddr string, tp trace.TracerProvider, proceed <-chan struct{}) (*orders, error) {
 	// Before go-redis 9.24, hooks see the commands of locks only with the last two options.
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1, ContextTimeoutEnabled: true, MaxRetries: -1})
 	if err := redisotel.InstrumentTracing(rdb, redisotel.WithTracerProvider(tp), redisotel.WithCallerEnabled(false)); err != nil {
@@ -58,7 +62,10 @@ func startOrders(redisAddr string, tp trace.TracerProvider) (*orders, error) {
 			grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(10*time.Second)))),
 	)
 
-	o := &orders{addr: listener.Addr().String(), charging: make(chan struct{}, 1), tracer: tp.Tracer("orders")}
+	o := &orders{
+		addr: listener.Addr().String(), locks: locks, tracer: tp.Tracer("orders"),
+		charging: make(chan struct{}, 1), proceed: proceed,
+	}
 	rpc.Register(server, methodPay, o.pay)
 	go func() { _ = server.Serve(listener) }() // returns when the server stops
 	o.stop = func() {
@@ -77,6 +84,7 @@ func (o *orders) pay(ctx context.Context, order string) (string, error) {
 	case o.charging <- struct{}{}:
 	default:
 	}
+	<-o.proceed
 
 	select {
 	case <-time.After(250 * time.Millisecond): // the payment provider
@@ -84,4 +92,10 @@ func (o *orders) pay(ctx context.Context, order string) (string, error) {
 		return "", context.Cause(ctx)
 	}
 	return "paid " + order, nil
+}
+
+// hasWaiter reports whether a payment has found the order locked, and waits for it.
+func (o *orders) hasWaiter(ctx context.Context, order string) bool {
+	info, err := o.locks.Inspect(ctx, "order:"+order)
+	return err == nil && info.Waiters > 0
 }
