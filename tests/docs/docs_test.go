@@ -89,6 +89,27 @@ func TestLinks_Resolve(t *testing.T) {
 	}
 }
 
+func TestImages_AreUsed(t *testing.T) {
+	t.Parallel()
+	linked := map[string]bool{}
+	for _, p := range allPages(t) {
+		for _, l := range p.links {
+			file, _ := l.resolve(p.name)
+			linked[file] = true
+		}
+	}
+
+	images, err := os.ReadDir(filepath.Join(root, "docs", "images"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, image := range images {
+		if file := "docs/images/" + image.Name(); !linked[file] {
+			t.Errorf("no page shows %s", file)
+		}
+	}
+}
+
 // The tests that the safety page cites exist.
 func TestSafetyPage_CitesExistingTests(t *testing.T) {
 	t.Parallel()

@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // The addresses in the documentation. Tests replace them by those of their own servers.
@@ -52,13 +54,11 @@ func TestServices_GracefulShutdown(t *testing.T) {
 			slow := fmt.Sprintf("slow%d", i)
 			statuses := make(chan int)
 			go func() { statuses <- postPayment(t, listen, slow) }()
-			for begun := time.Now(); ; time.Sleep(time.Millisecond) {
-				if info, err := locks.Inspect(t.Context(), "order:"+slow); err == nil && info.Held {
-					break
-				} else if time.Since(begun) > testTimeout {
-					t.Fatal("the order is not held", err)
-				}
-			}
+			testwait.Until(t, "the slow payment to hold its order", func() bool {
+				info, err := locks.Inspect(t.Context(), "order:"+slow)
+				return err == nil && info.Held
+			})
+
 			if err := service.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 				t.Fatal(err)
 			}
@@ -70,7 +70,7 @@ func TestServices_GracefulShutdown(t *testing.T) {
 				if !service.cmd.ProcessState.Success() {
 					t.Errorf("the service exited with %v\n%s", service.cmd.ProcessState, service.out)
 				}
-			case <-time.After(10 * time.Second):
+			case <-time.After(testTimeout):
 				t.Errorf("the service did not exit\n%s", service.out)
 			}
 			if lease, err := locks.Acquire(t.Context(), "order:"+slow); err != nil {
@@ -88,19 +88,27 @@ func TestServices_RedisDown(t *testing.T) {
 	t.Parallel()
 	for _, b := range serviceBlocks(t) {
 		t.Run(fmt.Sprintf("%s:%d", b.page, b.line), func(t *testing.T) {
-			listen := "127.0.0.1" + freePort(t)
-			startService(t, listen, exec.Command(buildProgram(t, b)), "DOC_REDIS=127.0.0.1"+freePort(t), "DOC_LISTEN="+listen)
-			fastest := testTimeout
-			for range 5 { // a busy machine may delay some of them
-				begun := time.Now()
-				if status := postPayment(t, listen, "42"); status != http.StatusServiceUnavailable {
-					t.Fatalf("without Redis a payment got status %d", status)
+			program := buildProgram(t, b)
+
+			// Load can only slow a response down, so one fast response shows that the client does not
+			// redial. Each try has a new process, because after many failed dials any go-redis client
+			// fails at once.
+			testwait.Until(t, "a 503 within 300 ms", func() bool {
+				listen := "127.0.0.1" + freePort(t)
+				service := startService(t, listen, exec.Command(program), "DOC_REDIS=127.0.0.1"+freePort(t), "DOC_LISTEN="+listen)
+				defer service.kill()
+
+				for range 5 {
+					began := time.Now()
+					if status := postPayment(t, listen, "42"); status != http.StatusServiceUnavailable {
+						t.Fatalf("without Redis a payment got status %d", status)
+					}
+					if time.Since(began) <= 300*time.Millisecond {
+						return true
+					}
 				}
-				fastest = min(fastest, time.Since(begun))
-			}
-			if fastest > 300*time.Millisecond {
-				t.Errorf("the fastest response took %v", fastest)
-			}
+				return false
+			})
 		})
 	}
 	http.DefaultClient.CloseIdleConnections()
@@ -163,6 +171,11 @@ type process struct {
 	ended chan struct{}
 }
 
+func (p process) kill() {
+	_ = p.cmd.Process.Kill()
+	<-p.ended
+}
+
 // startService runs a server until the test ends, and returns when it listens.
 func startService(t *testing.T, addr string, cmd *exec.Cmd, env ...string) process {
 	t.Helper()
@@ -173,7 +186,7 @@ func startService(t *testing.T, addr string, cmd *exec.Cmd, env ...string) proce
 		t.Fatal(err)
 	}
 	go func() { defer close(p.ended); _ = cmd.Wait() }()
-	t.Cleanup(func() { _ = cmd.Process.Kill(); <-p.ended })
+	t.Cleanup(p.kill)
 	for {
 		if conn, err := net.Dial("tcp", addr); err == nil {
 			_ = conn.Close()
