@@ -25,10 +25,10 @@ func TestAdapterSuite(t *testing.T) {
 	byMetadata := grpclock.Named("order", grpclock.Metadata("order-id"))
 	t.Run("unary", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
-			shop := serve(t, s, byField)
+			shop := startSuiteShop(t, s, byField)
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
-				text, replayed, err := shop.ask(ctx, operations[op], order(id))
-				got := answer(err)
+				text, replayed, err := shop.callForText(ctx, operations[op], order(id))
+				got := toAnswer(err)
 				got.Text, got.Replayed = text, replayed
 				return got
 			}
@@ -36,18 +36,18 @@ func TestAdapterSuite(t *testing.T) {
 	})
 	t.Run("stream by its first message", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
-			shop := serve(t, s, byField)
+			shop := startSuiteShop(t, s, byField)
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
-				return answer(waitForEnd(shop.stream(ctx, streams[op], order(id))))
+				return toAnswer(waitForEnd(shop.openStream(ctx, streams[op], order(id))))
 			}
 		}})
 	})
 	t.Run("stream by its metadata", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
-			shop := serve(t, s, byMetadata)
+			shop := startSuiteShop(t, s, byMetadata)
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
 				ctx = metadata.AppendToOutgoingContext(ctx, "order-id", id)
-				return answer(waitForEnd(shop.stream(ctx, streams[op], `{}`)))
+				return toAnswer(waitForEnd(shop.openStream(ctx, streams[op], `{}`)))
 			}
 		}})
 	})
@@ -58,8 +58,8 @@ var (
 	streams    = map[string]string{"pay": methodFollow, "cancel": methodUnfollow}
 )
 
-// serve starts a shop that implements s.
-func serve(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
+// startSuiteShop starts a shop that implements s.
+func startSuiteShop(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
 	handle := func(ctx context.Context) error {
 		method, _ := grpc.Method(ctx)
 		op := "pay"
@@ -72,7 +72,7 @@ func serve(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
 		}
 		return err
 	}
-	within := func(ctx context.Context) (context.Context, context.CancelFunc) {
+	withDeadline := func(ctx context.Context) (context.Context, context.CancelFunc) {
 		if s.Deadline == 0 {
 			return ctx, func() {}
 		}
@@ -104,7 +104,7 @@ func serve(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
 		grpc.ChainUnaryInterceptor(
 			recoverUnary,
 			func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
-				ctx, cancel := within(ctx)
+				ctx, cancel := withDeadline(ctx)
 				defer cancel()
 				return h(ctx, req)
 			},
@@ -112,7 +112,7 @@ func serve(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *shop {
 		grpc.ChainStreamInterceptor(
 			recoverStream,
 			func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
-				ctx, cancel := within(ss.Context())
+				ctx, cancel := withDeadline(ss.Context())
 				defer cancel()
 				return h(srv, streamWithContext{ss, ctx})
 			},
@@ -139,8 +139,8 @@ var reasons = map[string]admit.Reason{
 	grpclock.ReasonLeaseLost:   admit.LeaseLost,
 }
 
-// answer converts a status for the shared suite.
-func answer(err error) (a adaptertest.Answer) {
+// toAnswer converts a status for the shared suite.
+func toAnswer(err error) (a adaptertest.Answer) {
 	if err == nil {
 		return a
 	}

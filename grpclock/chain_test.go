@@ -23,7 +23,7 @@ func TestChain_PanicReachesRecovery(t *testing.T) {
 	locks := locktest.New(t)
 	opts := []grpclock.Option{grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour)}
 	s := startServer(t, handlers{
-		unary:  func(context.Context, *dynamicpb.Message) error { panic("mine") },
+		unary:  func(context.Context, *dynamicpb.Message) error { panic("bug") },
 		stream: func(ss grpc.ServerStream) error { panic(receive(ss)) },
 	}, []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(recoverUnary, grpclock.UnaryServerInterceptor(byOrder, opts...)),
@@ -32,32 +32,32 @@ func TestChain_PanicReachesRecovery(t *testing.T) {
 	for range 2 {
 		err := s.call(context.Background(), methodPay, order("42"))
 		wantStatus(t, err, codes.DataLoss, "")
-		if status.Convert(err).Message() != "mine" {
+		if status.Convert(err).Message() != "bug" {
 			t.Errorf("the recovery saw %v", err)
 		}
-		wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.DataLoss, "")
+		wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.DataLoss, "")
 	}
 	wantFree(t, locks, "order.id:42")
 }
 
 func recoverUnary(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (_ any, err error) {
-	defer recovered(&err)
+	defer recoverToStatus(&err)
 	return handler(ctx, req)
 }
 
 func recoverStream(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, handler grpc.StreamHandler) (err error) {
-	defer recovered(&err)
+	defer recoverToStatus(&err)
 	return handler(srv, ss)
 }
 
-func recovered(err *error) {
+func recoverToStatus(err *error) {
 	if p := recover(); p != nil {
 		*err = status.Errorf(codes.DataLoss, "%v", p)
 	}
 }
 
-// twoLocks locks the tenant and then the order.
-func twoLocks(outer, inner []grpclock.Option) []grpc.ServerOption {
+// lockTenantThenOrder locks the tenant and then the order.
+func lockTenantThenOrder(outer, inner []grpclock.Option) []grpc.ServerOption {
 	tenant := grpclock.Metadata("tenant")
 	return []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(tenant, outer...), grpclock.UnaryServerInterceptor(byOrder, inner...)),
@@ -75,21 +75,21 @@ func TestChain_WaitForInnerLockEnds(t *testing.T) {
 		for kind, call := range map[string]func(s *shop) error{
 			"unary": func(s *shop) error { return s.call(withMetadata("tenant", "1"), methodPay, order("42")) },
 			"stream": func(s *shop) error {
-				return waitForEnd(s.stream(withMetadata("tenant", "1"), methodFollow, order("42")))
+				return waitForEnd(s.openStream(withMetadata("tenant", "1"), methodFollow, order("42")))
 			},
 		} {
 			t.Run(what+"/"+kind, func(t *testing.T) {
-				store := core.Local()
-				outer, inner := locksOn(t, store), locksOn(t, store)
-				holdKey(t, locksOn(t, store), "order.id:42")
-				s := startServer(t, handlers{stream: receive}, twoLocks([]grpclock.Option{grpclock.WithLocker(outer)},
+				backend := core.Local()
+				outer, inner := newEngine(t, backend), newEngine(t, backend)
+				holdKey(t, newEngine(t, backend), "order.id:42")
+				s := startServer(t, handlers{stream: receive}, lockTenantThenOrder([]grpclock.Option{grpclock.WithLocker(outer)},
 					[]grpclock.Option{grpclock.WithLocker(inner), grpclock.WithAcquire(core.WithWait(core.Forever))}))
-				answer := background(func() error { return call(s) })
+				result := callInBackground(func() error { return call(s) })
 				eventually(t, "it waits", func() bool { return len(inner.Waiting()) == 1 })
 				if err := end(outer, inner); err != nil {
 					t.Fatal(err)
 				}
-				wantStatus(t, wait(t, answer, "the response"), codes.Unavailable, grpclock.ReasonUnavailable)
+				wantStatus(t, await(t, result, "the response"), codes.Unavailable, grpclock.ReasonUnavailable)
 			})
 		}
 	}
@@ -99,11 +99,11 @@ func TestChain_WaitForInnerLockEnds(t *testing.T) {
 func TestChain_InnerRejectionIsNotSuccess(t *testing.T) {
 	locks := locktest.New(t)
 	always := grpclock.WithSuccess(func(context.Context, any, error) bool { return true })
-	s := startServer(t, handlers{stream: receive}, twoLocks([]grpclock.Option{grpclock.WithLocker(locks), grpclock.WithReplay(time.Hour), always},
+	s := startServer(t, handlers{stream: receive}, lockTenantThenOrder([]grpclock.Option{grpclock.WithLocker(locks), grpclock.WithReplay(time.Hour), always},
 		[]grpclock.Option{grpclock.WithLocker(locks)}))
 	for kind, call := range map[string]func() error{
 		"unary":  func() error { return s.call(withMetadata("tenant", "1"), methodPay, order("42")) },
-		"stream": func() error { return waitForEnd(s.stream(withMetadata("tenant", "2"), methodFollow, order("42"))) },
+		"stream": func() error { return waitForEnd(s.openStream(withMetadata("tenant", "2"), methodFollow, order("42"))) },
 	} {
 		t.Run(kind, func(t *testing.T) {
 			holder, err := locks.Acquire(t.Context(), "order.id:42")
@@ -126,7 +126,7 @@ func TestChain_SameKeyIsReentrant(t *testing.T) {
 		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(byOrder, lock), grpclock.StreamServerInterceptor(byOrder, lock)),
 	})
 	wantStatus(t, s.call(t.Context(), methodPay, order("42")), codes.OK, "")
-	wantStatus(t, waitForEnd(s.stream(t.Context(), methodFollow, order("42"))), codes.OK, "")
+	wantStatus(t, waitForEnd(s.openStream(t.Context(), methodFollow, order("42"))), codes.OK, "")
 }
 
 // A server-wide interceptor neither locks gRPC's own services nor logs about them.
@@ -134,7 +134,7 @@ func TestBuiltinServices_AreNotLocked(t *testing.T) {
 	for name, key := range map[string]grpclock.KeyFunc{
 		"field":    byOrder,
 		"metadata": grpclock.Metadata("idempotency-key"),
-		"mine":     func(_ context.Context, req any) (string, error) { return "", nil },
+		"custom":   func(_ context.Context, req any) (string, error) { return "", nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			log := captureLog(t)
@@ -214,7 +214,7 @@ func TestPushback_DelaysClientRetries(t *testing.T) {
 	defer cancel()
 	for name, call := range map[string]func() error{
 		"unary":  func() error { return s.call(ctx, methodPay, order("42")) },
-		"stream": func() error { return waitForEnd(s.follow(ctx, order("42"))) },
+		"stream": func() error { return waitForEnd(s.openFollow(ctx, order("42"))) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			var err error

@@ -38,7 +38,7 @@ func (payments) StreamingOutputCall(_ *testpb.StreamingOutputCallRequest, stream
 	return stream.Send(&testpb.StreamingOutputCallResponse{Payload: &testpb.Payload{Body: []byte("done under " + lease.Key())}})
 }
 
-// serveExample serves on a loopback port until close is called.
+// serveExample serves on a loopback port until close is callee.
 func serveExample(server *grpc.Server, dial ...grpc.DialOption) (client testpb.TestServiceClient, close func()) {
 	testpb.RegisterTestServiceServer(server, payments{})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -77,7 +77,7 @@ func Example() {
 	defer stop()
 
 	order42 := &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}}
-	elsewhere, _ := locks.Acquire(ctx, "order:42") // another request holds order 42
+	holder, _ := locks.Acquire(ctx, "order:42") // another request holds order 42
 
 	_, err = client.UnaryCall(ctx, order42)
 	for _, detail := range status.Convert(err).Details() {
@@ -86,7 +86,7 @@ func Example() {
 		}
 	}
 
-	elsewhere.Release(ctx)
+	holder.Release(ctx)
 	reply, err := client.UnaryCall(ctx, order42)
 	fmt.Println(reply.GetHostname(), err)
 	// Output:
@@ -95,10 +95,7 @@ func Example() {
 }
 
 func ExampleUnaryServerInterceptor() {
-	locks, err := core.New(core.Local())
-	if err != nil {
-		panic(err)
-	}
+	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
 		grpclock.WithCooldown(time.Minute))
@@ -121,10 +118,7 @@ func ExampleUnaryServerInterceptor() {
 
 func ExampleStreamServerInterceptor() {
 	ctx := context.Background()
-	locks, err := core.New(core.Local())
-	if err != nil {
-		panic(err)
-	}
+	locks := newLocks(core.Local())
 	defer locks.Close(ctx)
 
 	intercept := grpclock.StreamServerInterceptor(grpclock.Metadata("upload-id"),
@@ -153,8 +147,8 @@ var printKey = core.LockerFunc(func(_ context.Context, key string, _ ...core.Opt
 	return nil, nil
 })
 
-// intercepted calls a method as gRPC does.
-func intercepted(intercept grpc.UnaryServerInterceptor, method string, req any) {
+// callMethod calls a method as gRPC does.
+func callMethod(intercept grpc.UnaryServerInterceptor, method string, req any) {
 	_, err := intercept(context.Background(), req, &grpc.UnaryServerInfo{FullMethod: method},
 		func(context.Context, any) (any, error) { return nil, nil })
 	if err != nil {
@@ -191,9 +185,9 @@ func ExamplePerMethod() {
 	}))
 	intercept := grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(printKey))
 
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	intercepted(intercept, "/shop.Orders/Cancel", &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}})
-	intercepted(intercept, "/shop.Orders/List", nil) // not locked
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Cancel", &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}})
+	callMethod(intercept, "/shop.Orders/List", nil) // not locked
 	// Output:
 	// lock order:42
 	// lock order:42
@@ -203,8 +197,8 @@ func ExampleWithMethods() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(printKey),
 		grpclock.WithMethods("/shop.Orders/Pay", "/shop.Orders/Cancel"))
 
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	intercepted(intercept, "/shop.Orders/List", nil) // not locked
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/List", nil) // not locked
 	// Output: lock value:42
 }
 
@@ -212,18 +206,15 @@ func ExampleWithPerMethod() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(printKey),
 		grpclock.WithPerMethod())
 
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	intercepted(intercept, "/shop.Orders/Cancel", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Cancel", wrapperspb.String("42"))
 	// Output:
 	// lock /shop.Orders/Pay value:42
 	// lock /shop.Orders/Cancel value:42
 }
 
 func ExampleWithSuccess() {
-	locks, err := core.New(core.Local())
-	if err != nil {
-		panic(err)
-	}
+	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
 
 	// A declined payment is final, so its repetitions are rejected too.
@@ -246,8 +237,8 @@ func ExampleWithSuccess() {
 }
 
 // newLocks returns locks on a backend. A real service passes core.Redis(rdb).
-func newLocks(store core.Backend) *core.Locks {
-	locks, err := core.New(store)
+func newLocks(backend core.Backend) *core.Locks {
+	locks, err := core.New(backend)
 	if err != nil {
 		panic(err)
 	}
@@ -258,7 +249,7 @@ func newLocks(store core.Backend) *core.Locks {
 func ExampleWithLocker() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(printKey))
 
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	// Output: lock value:42
 }
 
@@ -269,9 +260,9 @@ func ExampleWithAcquire() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
 		grpclock.WithAcquire(core.WithWait(5*time.Second)))
 
-	elsewhere, _ := locks.Acquire(context.Background(), "value:42")
-	time.AfterFunc(10*time.Millisecond, func() { elsewhere.Release(context.Background()) })
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	holder, _ := locks.Acquire(context.Background(), "value:42")
+	time.AfterFunc(10*time.Millisecond, func() { holder.Release(context.Background()) })
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	fmt.Println("paid")
 	// Output: paid
 }
@@ -283,8 +274,8 @@ func ExampleWithCooldown() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
 		grpclock.WithCooldown(time.Minute))
 
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	// Output: rpc error: code = AlreadyExists desc = the request was completed before
 }
 
@@ -320,8 +311,8 @@ func ExampleWithMaxReplay() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
 		grpclock.WithReplay(24*time.Hour), grpclock.WithMaxReplay(0)) // no response is stored
 
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	// Output: rpc error: code = AlreadyExists desc = the request was completed before
 }
 
@@ -333,8 +324,8 @@ func ExampleWithRetryAfter() {
 	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
 	defer stop()
 
-	elsewhere, _ := locks.Acquire(context.Background(), "payload.body:42") // another request holds it
-	defer elsewhere.Release(context.Background())
+	holder, _ := locks.Acquire(context.Background(), "payload.body:42") // another request holds it
+	defer holder.Release(context.Background())
 	var trailer metadata.MD
 	_, err := client.UnaryCall(context.Background(), &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}},
 		grpc.Trailer(&trailer))
@@ -347,23 +338,23 @@ func ExampleWithAllowDegraded() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(printKey),
 		grpclock.WithAllowDegraded(false))
 
-	intercepted(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
+	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	// Output: lock value:42
 }
 
 // A service that holds order 42 calls another, which locks order 42 as well.
 func ExampleUnaryClientInterceptor() {
 	ctx := context.Background()
-	store := core.Local() // core.Redis(rdb), for services on several machines
-	caller, called := newLocks(store), newLocks(store)
+	backend := core.Local() // core.Redis(rdb), for services on several machines
+	caller, callee := newLocks(backend), newLocks(backend)
 	defer caller.Close(ctx)
-	defer called.Close(ctx)
+	defer callee.Close(ctx)
 
 	secret := []byte("at least 16 bytes, the same on both ends")
 	key := grpclock.Named("order", grpclock.Field("payload.body"))
 	client, stop := serveExample(
 		grpc.NewServer(grpc.UnaryInterceptor(
-			grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(called), grpclock.WithOwnerSecret(secret)))),
+			grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(callee), grpclock.WithOwnerSecret(secret)))),
 		grpc.WithUnaryInterceptor(
 			grpclock.UnaryClientInterceptor(grpclock.WithOwnerSecret(secret))))
 	defer stop()
@@ -386,15 +377,15 @@ func ExampleUnaryClientInterceptor() {
 
 func ExampleStreamClientInterceptor() {
 	ctx := context.Background()
-	store := core.Local() // core.Redis(rdb), for services on several machines
-	caller, called := newLocks(store), newLocks(store)
+	backend := core.Local() // core.Redis(rdb), for services on several machines
+	caller, callee := newLocks(backend), newLocks(backend)
 	defer caller.Close(ctx)
-	defer called.Close(ctx)
+	defer callee.Close(ctx)
 
 	secret := grpclock.WithOwnerSecret([]byte("at least 16 bytes, the same on both ends"))
 	client, stop := serveExample(
 		grpc.NewServer(grpc.StreamInterceptor(
-			grpclock.StreamServerInterceptor(grpclock.Metadata("upload-id"), grpclock.WithLocker(called), secret))),
+			grpclock.StreamServerInterceptor(grpclock.Metadata("upload-id"), grpclock.WithLocker(callee), secret))),
 		grpc.WithStreamInterceptor(grpclock.StreamClientInterceptor(secret)))
 	defer stop()
 

@@ -36,7 +36,7 @@ func TestDetached_OutlivesClientTimeout(t *testing.T) {
 	} {
 		for kind, call := range map[string]func(context.Context, *shop) error{
 			"unary":  func(ctx context.Context, s *shop) error { return s.call(ctx, methodPay, order("42")) },
-			"stream": func(ctx context.Context, s *shop) error { return waitForEnd(s.follow(ctx, order("42"))) },
+			"stream": func(ctx context.Context, s *shop) error { return waitForEnd(s.openFollow(ctx, order("42"))) },
 		} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				t.Parallel()
@@ -65,7 +65,7 @@ func TestDetached_OutlivesClientTimeout(t *testing.T) {
 					_ = call(ctx, s)
 					cancel()
 				}
-				if err := wait(t, results, "the handler's result"); err != nil {
+				if err := await(t, results, "the handler's result"); err != nil {
 					t.Errorf("the handler's context ended with %v", err)
 				}
 			})
@@ -198,7 +198,7 @@ func TestWithReplay_AcceptedContextError(t *testing.T) {
 			grpclock.WithSuccess(func(context.Context, any, error) bool { return true }))
 
 		for _, wantReplay := range []bool{false, true} {
-			if _, replayed, err := s.ask(t.Context(), methodPay, order("42")); status.Code(err) != code || replayed != wantReplay {
+			if _, replayed, err := s.callForText(t.Context(), methodPay, order("42")); status.Code(err) != code || replayed != wantReplay {
 				t.Errorf("got %v, replayed %v; want %v, replayed %v", err, replayed, code, wantReplay)
 			}
 		}
@@ -215,12 +215,12 @@ func TestErrMismatch_IsRejectedAndNotStored(t *testing.T) {
 		grpclock.WithSuccess(func(context.Context, any, error) bool { return true }))
 
 	for range 2 {
-		_, replayed, err := s.ask(t.Context(), methodPay, order("42"))
+		_, replayed, err := s.callForText(t.Context(), methodPay, order("42"))
 		wantStatus(t, err, codes.InvalidArgument, grpclock.ReasonMismatch)
 		if replayed {
 			t.Error("the mismatch was replayed")
 		}
-		wantStatus(t, waitForEnd(s.follow(t.Context(), order("42"))), codes.InvalidArgument, grpclock.ReasonMismatch)
+		wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"))), codes.InvalidArgument, grpclock.ReasonMismatch)
 	}
 }
 
@@ -251,7 +251,7 @@ func TestWithReplay_Fingerprints(t *testing.T) {
 			wantStatus(t, s.call(t.Context(), methodPay, first), codes.OK, "")
 
 			for request, reason := range c.want {
-				_, wasReplayed, err := s.ask(t.Context(), methodPay, request)
+				_, wasReplayed, err := s.callForText(t.Context(), methodPay, request)
 				if reason != replayed {
 					wantStatus(t, err, codes.InvalidArgument, reason)
 				} else if err != nil || !wasReplayed {
@@ -307,8 +307,8 @@ func TestStream_OutcomeAfterClientLeft(t *testing.T) {
 				return c.end(ss)
 			}}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithCooldown(time.Hour), grpclock.WithAcquire(core.WithWait(5*time.Second)))
 
-			wantStatus(t, waitForEnd(s.follow(first, order("42"))), codes.Canceled, "")
-			err := waitForEnd(s.follow(t.Context(), order("42")))
+			wantStatus(t, waitForEnd(s.openFollow(first, order("42"))), codes.Canceled, "")
+			err := waitForEnd(s.openFollow(t.Context(), order("42")))
 			if c.completed {
 				wantStatus(t, err, codes.AlreadyExists, grpclock.ReasonCompleted)
 			} else {
@@ -330,5 +330,5 @@ func TestStream_RejectionIsNotEOF(t *testing.T) {
 		}
 		return nil
 	}}, byOrder, grpclock.WithLocker(down))
-	wantStatus(t, waitForEnd(s.follow(t.Context(), order("42"))), codes.Unavailable, grpclock.ReasonUnavailable)
+	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"))), codes.Unavailable, grpclock.ReasonUnavailable)
 }

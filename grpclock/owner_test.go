@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	secret  = []byte("a secret that both ends know")
-	another = []byte("a secret of somebody else's")
+	secret      = []byte("a secret that both ends know")
+	otherSecret = []byte("a different secret than that")
 )
 
 // secretOptions returns the option for secret, or none if it is nil.
@@ -40,18 +40,18 @@ func clientInterceptors(secret []byte) []grpc.DialOption {
 }
 
 // startInstance starts a shop with its own engine, as if it ran in another process.
-func startInstance(t *testing.T, store core.Backend, h handlers, serverSecret, callerSecret []byte, opts ...grpclock.Option) *shop {
+func startInstance(t *testing.T, backend core.Backend, h handlers, serverSecret, callerSecret []byte, opts ...grpclock.Option) *shop {
 	t.Helper()
-	opts = slices.Concat(secretOptions(serverSecret), opts, []grpclock.Option{grpclock.WithLocker(locksOn(t, store))})
+	opts = slices.Concat(secretOptions(serverSecret), opts, []grpclock.Option{grpclock.WithLocker(newEngine(t, backend))})
 	return startServer(t, h, []grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(byOrder, opts...)),
 		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(byOrder, opts...)),
 	}, clientInterceptors(callerSecret)...)
 }
 
-func locksOn(t *testing.T, store core.Backend) *core.Locks {
+func newEngine(t *testing.T, backend core.Backend) *core.Locks {
 	t.Helper()
-	locks, err := core.New(store)
+	locks, err := core.New(backend)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func tokenFor(t *testing.T, lease *core.Lease, secret []byte, method string) (to
 	err := intercept(lease.Context(), method, nil, nil, nil, func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 		out, _ := metadata.FromOutgoingContext(ctx)
 		if len(out["latchkit-owner"]) != 1 {
-			t.Fatalf("sent is %v", out)
+			t.Fatalf("the outgoing metadata is %v", out)
 		}
 		token = out["latchkit-owner"][0]
 		return nil
@@ -84,20 +84,20 @@ func tokenFor(t *testing.T, lease *core.Lease, secret []byte, method string) (to
 // A service that holds order 42 calls another that locks order 42.
 func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
 	for name, c := range map[string]struct {
-		caller, called []byte
-		carried        bool
+		caller, callee []byte
+		shared         bool
 	}{
 		"both ends know the secret": {secret, secret, true},
 		"only the caller":           {secret, nil, false},
-		"only the called":           {nil, secret, false},
+		"only the callee":           {nil, secret, false},
 		"neither":                   {nil, nil, false},
-		"each another":              {secret, another, false},
+		"different secrets":         {secret, otherSecret, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			store := core.Redis(redistest.Start(t).Client())
-			observer := locksOn(t, store)
+			backend := core.Redis(redistest.Start(t).Client())
+			observer := newEngine(t, backend)
 			var fence atomic.Int64 // the caller's
-			look := func(ctx context.Context) error {
+			checkSharedLock := func(ctx context.Context) error {
 				lease, _ := core.FromContext(ctx)
 				info, err := observer.Inspect(ctx, "order.id:42")
 				if err != nil || len(info.Holders) != 2 || lease.Fence() != fence.Load() {
@@ -105,25 +105,25 @@ func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
 				}
 				return nil
 			}
-			warehouse := startInstance(t, store, handlers{
-				unary: func(ctx context.Context, _ *dynamicpb.Message) error { return look(ctx) },
+			warehouse := startInstance(t, backend, handlers{
+				unary: func(ctx context.Context, _ *dynamicpb.Message) error { return checkSharedLock(ctx) },
 				stream: func(ss grpc.ServerStream) error {
 					if err := receive(ss); err != nil {
 						return err
 					}
-					return look(ss.Context())
+					return checkSharedLock(ss.Context())
 				},
-			}, c.called, c.caller)
-			front := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+			}, c.callee, c.caller)
+			front := startInstance(t, backend, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 				lease, _ := core.FromContext(ctx)
 				fence.Store(lease.Fence())
 				for kind, err := range map[string]error{
 					"unary":  warehouse.call(ctx, methodPay, order("42")),
-					"stream": waitForEnd(warehouse.follow(ctx, order("42"))),
+					"stream": waitForEnd(warehouse.openFollow(ctx, order("42"))),
 				} {
-					if c.carried && err != nil {
+					if c.shared && err != nil {
 						t.Errorf("%s: %v", kind, err)
-					} else if !c.carried {
+					} else if !c.shared {
 						wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 					}
 				}
@@ -139,8 +139,8 @@ func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
 
 // The last service locks with the core API in a method that is not locked itself.
 func TestOwnerTokens_ChainOfThree(t *testing.T) {
-	store := core.Redis(redistest.Start(t).Client())
-	third := locksOn(t, store)
+	backend := core.Redis(redistest.Start(t).Client())
+	third := newEngine(t, backend)
 	lockWithCoreAPI := func(ctx context.Context) error {
 		lease, err := third.Acquire(ctx, "order.id:42")
 		if err != nil {
@@ -148,17 +148,17 @@ func TestOwnerTokens_ChainOfThree(t *testing.T) {
 		}
 		return lease.Release(ctx)
 	}
-	last := startInstance(t, store, handlers{
+	last := startInstance(t, backend, handlers{
 		unary:  func(ctx context.Context, _ *dynamicpb.Message) error { return lockWithCoreAPI(ctx) },
 		stream: func(ss grpc.ServerStream) error { return lockWithCoreAPI(ss.Context()) },
 	}, secret, secret, grpclock.WithMethods(methodCancel))
-	middle := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
-		if err := waitForEnd(last.follow(ctx)); err != nil {
+	middle := startInstance(t, backend, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+		if err := waitForEnd(last.openFollow(ctx)); err != nil {
 			t.Errorf("stream: %v", err)
 		}
 		return last.call(ctx, methodPay, order("42"))
 	}}, secret, secret)
-	front := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+	front := startInstance(t, backend, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		return middle.call(ctx, methodPay, order("42"))
 	}}, nil, nil)
 	if err := front.call(t.Context(), methodPay, order("42")); err != nil {
@@ -169,9 +169,9 @@ func TestOwnerTokens_ChainOfThree(t *testing.T) {
 
 // A token that is invalid or meant for another call is ignored and counted.
 func TestOwnerTokens_Invalid(t *testing.T) {
-	store := core.Redis(redistest.Start(t).Client())
-	caller := locksOn(t, store)
-	s := startInstance(t, store, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+	backend := core.Redis(redistest.Start(t).Client())
+	caller := newEngine(t, backend)
+	s := startInstance(t, backend, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		if tokens := metadata.ValueFromIncomingContext(ctx, "latchkit-owner"); len(tokens) > 0 {
 			t.Errorf("the handler sees %q, and might forward it", tokens)
 		}
@@ -201,11 +201,11 @@ func TestOwnerTokens_Invalid(t *testing.T) {
 		"nothing":            {nil, 0, 0},
 		"an owner":           {[]string{"latchkit-owner", lease.Owner()}, 1, 0},
 		"cut off":            {[]string{"latchkit-owner", genuine[1:]}, 1, 0},
-		"by another":         {[]string{"latchkit-owner", tokenFor(t, lease, another, methodPay)}, 1, 0},
+		"other secret":       {[]string{"latchkit-owner", tokenFor(t, lease, otherSecret, methodPay)}, 1, 0},
 		"for another method": {[]string{"latchkit-owner", tokenFor(t, lease, secret, methodCancel)}, 1, 0},
 		"for no method":      {[]string{"latchkit-owner", unbound}, 1, 0},
 		"of another key":     {[]string{"latchkit-owner", tokenFor(t, other, secret, methodPay)}, 0, 1},
-		"a flood":            {many, 256, 0},
+		"too many":           {many, 256, 0},
 	} {
 		before := core.OwnerTokens()
 		wantStatus(t, s.call(withMetadata(c.metadata...), methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
@@ -233,13 +233,13 @@ func TestOwnerTokens_RejectionIsLoggedOnce(t *testing.T) {
 		hint         string // empty if nothing is to be logged
 	}{
 		"same secret":  {secret, ""},
-		"other secret": {another, "the same WithOwnerSecret"},
+		"other secret": {otherSecret, "the same WithOwnerSecret"},
 		"no secret":    {nil, "has no WithOwnerSecret"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			backend := core.Local()
 			callee := startInstance(t, backend, handlers{}, c.calleeSecret, nil)
-			lease, err := locksOn(t, backend).Acquire(t.Context(), "order.id:42")
+			lease, err := newEngine(t, backend).Acquire(t.Context(), "order.id:42")
 			if err != nil {
 				t.Fatal(err)
 			}

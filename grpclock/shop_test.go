@@ -49,14 +49,14 @@ func shopFile(syntax string) protoreflect.FileDescriptor {
 		}
 		return f
 	}
-	of := func(name string) func(*descriptorpb.FieldDescriptorProto) {
+	ofType := func(name string) func(*descriptorpb.FieldDescriptorProto) {
 		return func(f *descriptorpb.FieldDescriptorProto) { f.TypeName = proto.String(".shop." + name) }
 	}
 	repeated := func(f *descriptorpb.FieldDescriptorProto) {
 		f.Label = descriptorpb.FieldDescriptorProto_LABEL_REPEATED.Enum()
 	}
-	member := func(f *descriptorpb.FieldDescriptorProto) { f.OneofIndex = proto.Int32(0) }
-	present := func(f *descriptorpb.FieldDescriptorProto) {
+	inOneof := func(f *descriptorpb.FieldDescriptorProto) { f.OneofIndex = proto.Int32(0) }
+	withPresence := func(f *descriptorpb.FieldDescriptorProto) {
 		switch syntax {
 		case "proto3":
 			f.Proto3Optional, f.OneofIndex = proto.Bool(true), proto.Int32(0)
@@ -72,10 +72,10 @@ func shopFile(syntax string) protoreflect.FileDescriptor {
 	order := &descriptorpb.DescriptorProto{Name: proto.String("Order"), Field: []*descriptorpb.FieldDescriptorProto{
 		field("id", 1, text),
 		field("number", 2, descriptorpb.FieldDescriptorProto_TYPE_INT64),
-		field("serial", 3, descriptorpb.FieldDescriptorProto_TYPE_SINT32, present),
+		field("serial", 3, descriptorpb.FieldDescriptorProto_TYPE_SINT32, withPresence),
 		field("token", 4, descriptorpb.FieldDescriptorProto_TYPE_BYTES),
 		field("express", 5, descriptorpb.FieldDescriptorProto_TYPE_BOOL),
-		field("kind", 6, descriptorpb.FieldDescriptorProto_TYPE_ENUM, of("Kind")),
+		field("kind", 6, descriptorpb.FieldDescriptorProto_TYPE_ENUM, ofType("Kind")),
 		field("big", 7, descriptorpb.FieldDescriptorProto_TYPE_UINT64),
 		field("fixed", 8, descriptorpb.FieldDescriptorProto_TYPE_FIXED32),
 		field("weight", 9, descriptorpb.FieldDescriptorProto_TYPE_DOUBLE),
@@ -85,11 +85,11 @@ func shopFile(syntax string) protoreflect.FileDescriptor {
 	}
 	request := &descriptorpb.DescriptorProto{Name: proto.String("PayRequest"),
 		Field: []*descriptorpb.FieldDescriptorProto{
-			field("order", 1, message, of("Order")),
-			field("account", 2, descriptorpb.FieldDescriptorProto_TYPE_INT64, member),
-			field("card", 3, text, member),
+			field("order", 1, message, ofType("Order")),
+			field("account", 2, descriptorpb.FieldDescriptorProto_TYPE_INT64, inOneof),
+			field("card", 3, text, inOneof),
 			field("tags", 4, text, repeated),
-			field("orders", 5, message, of("Order"), repeated),
+			field("orders", 5, message, ofType("Order"), repeated),
 		},
 		OneofDecl: []*descriptorpb.OneofDescriptorProto{{Name: proto.String("payer")}},
 	}
@@ -199,15 +199,15 @@ func shopService(h handlers) *grpc.ServiceDesc {
 			}
 			return wrapperspb.String(h.reply()), nil
 		}
-		return grpc.MethodDesc{MethodName: name, Handler: func(_ any, ctx context.Context, dec func(any) error, between grpc.UnaryServerInterceptor) (any, error) {
+		return grpc.MethodDesc{MethodName: name, Handler: func(_ any, ctx context.Context, dec func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
 			req := dynamicpb.NewMessage(shopProto.Messages().ByName("PayRequest"))
 			if err := dec(req); err != nil {
 				return nil, err
 			}
-			if between == nil {
+			if intercept == nil {
 				return handle(ctx, req)
 			}
-			return between(ctx, req, &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/" + name}, handle)
+			return intercept(ctx, req, &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/" + name}, handle)
 		}}
 	}
 	stream := func(name string) grpc.StreamDesc {
@@ -231,8 +231,8 @@ func (s *shop) call(ctx context.Context, method, json string, opts ...grpc.CallO
 	return s.conn.Invoke(ctx, method, payRequest(s.t, shopProto, json), &emptypb.Empty{}, opts...)
 }
 
-// ask calls a unary method and returns the text of its response, and whether it was replayed.
-func (s *shop) ask(ctx context.Context, method, json string) (text string, replayed bool, err error) {
+// callForText calls a unary method and returns the text of its response, and whether it was replayed.
+func (s *shop) callForText(ctx context.Context, method, json string) (text string, replayed bool, err error) {
 	s.t.Helper()
 	var reply wrapperspb.StringValue
 	var header metadata.MD
@@ -240,13 +240,13 @@ func (s *shop) ask(ctx context.Context, method, json string) (text string, repla
 	return reply.Value, slices.Equal(header["idempotency-replayed"], []string{"true"}), err
 }
 
-// follow opens a stream and sends the messages. The client's side stays open.
-func (s *shop) follow(ctx context.Context, messages ...string) grpc.ClientStream {
+// openFollow opens a stream and sends the messages. The client's side stays open.
+func (s *shop) openFollow(ctx context.Context, messages ...string) grpc.ClientStream {
 	s.t.Helper()
-	return s.stream(ctx, methodFollow, messages...)
+	return s.openStream(ctx, methodFollow, messages...)
 }
 
-func (s *shop) stream(ctx context.Context, method string, messages ...string) grpc.ClientStream {
+func (s *shop) openStream(ctx context.Context, method string, messages ...string) grpc.ClientStream {
 	s.t.Helper()
 	cs, err := s.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
 	if err != nil {
@@ -305,8 +305,8 @@ func retryInfo(err error) time.Duration {
 	return -1
 }
 
-// wait returns the next value of c, and fails after 5 s.
-func wait[T any](t testing.TB, c <-chan T, what string) (v T) {
+// await returns the next value of c, and fails after 5 s.
+func await[T any](t testing.TB, c <-chan T, what string) (v T) {
 	t.Helper()
 	select {
 	case v = <-c:

@@ -50,9 +50,9 @@ func TestStream_LocksAtFirstMessage(t *testing.T) {
 		return ss.SendMsg(&emptypb.Empty{})
 	}}, byOrder, grpclock.WithLocker(locks))
 
-	first := s.follow(context.Background(), order("42"), `{}`)
-	wait(t, received, "both messages")
-	err := waitForEnd(s.follow(context.Background(), order("42")))
+	first := s.openFollow(context.Background(), order("42"), `{}`)
+	await(t, received, "both messages")
+	err := waitForEnd(s.openFollow(context.Background(), order("42")))
 	wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 	if retryInfo(err) != time.Second {
 		t.Errorf("RetryInfo is %v", retryInfo(err))
@@ -80,7 +80,7 @@ func TestStream_LaterMessageWithOtherKey(t *testing.T) {
 				}
 				return nil
 			}}, key, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-			cs := s.follow(context.Background(), `{"card":"7","order":{"id":"42"}}`, `{"card":"7"}`, order("42"), order("43"), order("42"))
+			cs := s.openFollow(context.Background(), `{"card":"7","order":{"id":"42"}}`, `{"card":"7"}`, order("42"), order("43"), order("42"))
 			if err := cs.CloseSend(); err != nil {
 				t.Fatal(err)
 			}
@@ -94,10 +94,10 @@ func TestStream_LaterMessageWithOtherKey(t *testing.T) {
 }
 
 func TestStream_LaterMessageWithKeyError(t *testing.T) {
-	own := func(ctx context.Context, req any) (string, error) {
+	customKey := func(ctx context.Context, req any) (string, error) {
 		key, err := byOrder(ctx, req)
 		if key == "order.id:43" {
-			return "", errors.New("somebody else's")
+			return "", errors.New("not the caller's order")
 		}
 		return key, err
 	}
@@ -107,8 +107,8 @@ func TestStream_LaterMessageWithKeyError(t *testing.T) {
 			received.Add(1)
 		}
 		return nil
-	}}, own, grpclock.WithLocker(locktest.New(t)))
-	cs := s.follow(context.Background(), order("42"), `{"card":"7"}`, order("43"))
+	}}, customKey, grpclock.WithLocker(locktest.New(t)))
+	cs := s.openFollow(context.Background(), order("42"), `{"card":"7"}`, order("43"))
 	if err := cs.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
@@ -137,10 +137,10 @@ func TestStream_LocksByMetadataBeforeHandler(t *testing.T) {
 				<-release
 				return receive(ss)
 			}}, key, grpclock.WithLocker(locks))
-			first := s.follow(withMetadata("tenant", "7"))
-			wait(t, started, "the start")
-			wantStatus(t, waitForEnd(s.follow(withMetadata("tenant", "7"))), codes.Aborted, grpclock.ReasonBusy)
-			wantStatus(t, waitForEnd(s.follow(context.Background())), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+			first := s.openFollow(withMetadata("tenant", "7"))
+			await(t, started, "the start")
+			wantStatus(t, waitForEnd(s.openFollow(withMetadata("tenant", "7"))), codes.Aborted, grpclock.ReasonBusy)
+			wantStatus(t, waitForEnd(s.openFollow(context.Background())), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 			close(release)
 			if err := first.SendMsg(payRequest(t, shopProto, `{}`)); err != nil {
 				t.Fatal(err)
@@ -153,14 +153,14 @@ func TestStream_LocksByMetadataBeforeHandler(t *testing.T) {
 }
 
 func TestStream_CustomKeyFuncGetsMessage(t *testing.T) {
-	mine := func(_ context.Context, req any) (string, error) {
+	customKey := func(_ context.Context, req any) (string, error) {
 		_ = req.(*dynamicpb.Message) // panics without one
-		return "mine", nil
+		return "custom", nil
 	}
 	locks := locktest.New(t)
-	holdKey(t, locks, "mine")
-	s := startShop(t, handlers{stream: receive}, mine, grpclock.WithLocker(locks))
-	wantStatus(t, waitForEnd(s.follow(context.Background(), `{}`)), codes.Aborted, grpclock.ReasonBusy)
+	holdKey(t, locks, "custom")
+	s := startShop(t, handlers{stream: receive}, customKey, grpclock.WithLocker(locks))
+	wantStatus(t, waitForEnd(s.openFollow(context.Background(), `{}`)), codes.Aborted, grpclock.ReasonBusy)
 }
 
 func TestStream_HandlerCannotHideRejection(t *testing.T) {
@@ -168,7 +168,7 @@ func TestStream_HandlerCannotHideRejection(t *testing.T) {
 		"swallows it": func(ss grpc.ServerStream) error { _ = receive(ss); return nil },
 		"fails in its own way": func(ss grpc.ServerStream) error {
 			_ = receive(ss)
-			return errors.New("mine")
+			return errors.New("custom")
 		},
 		"waits for the end of its context": func(ss grpc.ServerStream) error {
 			go func() { _ = receive(ss) }()
@@ -182,7 +182,7 @@ func TestStream_HandlerCannotHideRejection(t *testing.T) {
 			}
 			return nil
 		},
-		"answers": func(ss grpc.ServerStream) error {
+		"responds": func(ss grpc.ServerStream) error {
 			_ = receive(ss)
 			if err := ss.SendHeader(metadata.Pairs("a", "b")); !errors.Is(err, core.ErrNotAcquired) {
 				t.Errorf("the header was sent: %v", err)
@@ -197,7 +197,7 @@ func TestStream_HandlerCannotHideRejection(t *testing.T) {
 			locks := locktest.New(t)
 			holdKey(t, locks, "order.id:42")
 			s := startShop(t, handlers{stream: handler}, byOrder, grpclock.WithLocker(locks))
-			cs := s.follow(context.Background(), order("42"))
+			cs := s.openFollow(context.Background(), order("42"))
 			if err := cs.RecvMsg(&emptypb.Empty{}); err == nil {
 				t.Fatal("the client got a response")
 			} else {
@@ -216,10 +216,10 @@ func TestStream_WithoutKey(t *testing.T) {
 		got <- receive(ss)
 		return nil
 	}}, byOrder, grpclock.WithLocker(locktest.New(t)))
-	wantStatus(t, waitForEnd(s.follow(context.Background(), `{}`)), codes.InvalidArgument, grpclock.ReasonInvalidKey)
+	wantStatus(t, waitForEnd(s.openFollow(context.Background(), `{}`)), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 	<-got
 
-	cs := s.follow(context.Background())
+	cs := s.openFollow(context.Background())
 	if err := cs.CloseSend(); err != nil {
 		t.Fatal(err)
 	}
@@ -235,25 +235,25 @@ func TestStream_HandlerThatNeverReceives(t *testing.T) {
 	holdKey(t, locks, "order.id:42")
 	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error { return ss.SendMsg(&emptypb.Empty{}) }},
 		byOrder, grpclock.WithLocker(locks))
-	if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
+	if err := waitForEnd(s.openFollow(context.Background(), order("42"))); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestStream_Cooldown(t *testing.T) {
 	locks := locktest.New(t)
-	var answer error
-	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error { return errors.Join(receive(ss), answer) }},
+	var handlerErr error
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error { return errors.Join(receive(ss), handlerErr) }},
 		byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-	answer = errors.New("no")
+	handlerErr = errors.New("no")
 	for range 2 {
-		wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.Unknown, "")
+		wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.Unknown, "")
 	}
-	answer = nil
-	if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
+	handlerErr = nil
+	if err := waitForEnd(s.openFollow(context.Background(), order("42"))); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
+	wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
 	if err := s.call(context.Background(), methodPay, order("42")); err != nil {
 		t.Errorf("another method: %v", err)
 	}
@@ -276,7 +276,7 @@ func TestStream_LeaseLost(t *testing.T) {
 		}
 		return early.Err()
 	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-	wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.Aborted, grpclock.ReasonLeaseLost)
+	wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.Aborted, grpclock.ReasonLeaseLost)
 	wantFree(t, locks, "order.id:42")
 }
 
@@ -296,14 +296,14 @@ func TestStream_IdleClient(t *testing.T) {
 	}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithAcquire(core.WithMaxHold(200*time.Millisecond), core.WithTTL(200*time.Millisecond)))
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	silent := s.follow(ctx, order("42"))
-	wait(t, received, "the first message")
+	idle := s.openFollow(ctx, order("42"))
+	await(t, received, "the first message")
 	wantStatus(t, s.call(context.Background(), methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
 	eventually(t, "the order is free", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
-	if err := silent.SendMsg(payRequest(t, shopProto, order("42"))); err != nil {
+	if err := idle.SendMsg(payRequest(t, shopProto, order("42"))); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, waitForEnd(silent), codes.Aborted, grpclock.ReasonLeaseLost)
+	wantStatus(t, waitForEnd(idle), codes.Aborted, grpclock.ReasonLeaseLost)
 	if len(received) > 0 {
 		t.Error("the handler got the second message")
 	}
@@ -331,13 +331,13 @@ func TestStream_MethodWithoutLeadingSlash(t *testing.T) {
 				<-release
 				return nil
 			}}, c.key, grpclock.WithLocker(locktest.New(t)), c.option)
-			first := s.follow(context.Background(), order("42"))
-			wait(t, started, "the first")
+			first := s.openFollow(context.Background(), order("42"))
+			await(t, started, "the first")
 			second := make(chan error, 1)
-			go func() { second <- waitForEnd(s.stream(context.Background(), methodFollow[1:], order("42"))) }()
+			go func() { second <- waitForEnd(s.openStream(context.Background(), methodFollow[1:], order("42"))) }()
 			select {
 			case <-started:
-				t.Error("two at once")
+				t.Error("two handlers run concurrently")
 			case <-second:
 			}
 			close(release)
@@ -348,15 +348,15 @@ func TestStream_MethodWithoutLeadingSlash(t *testing.T) {
 	}
 }
 
-// waiting is a Locker that counts the calls of Acquire in progress.
-type waiting struct {
+// countingLocker is a Locker that counts the calls of Acquire in progress.
+type countingLocker struct {
 	core.Locker
-	now atomic.Int32
+	inProgress atomic.Int32
 }
 
-func (w *waiting) Acquire(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
-	w.now.Add(1)
-	defer w.now.Add(-1)
+func (w *countingLocker) Acquire(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
+	w.inProgress.Add(1)
+	defer w.inProgress.Add(-1)
 	return w.Locker.Acquire(ctx, key, opts...)
 }
 
@@ -365,7 +365,7 @@ func TestStream_HandlerReturnsWhileReceiverWaits(t *testing.T) {
 	for name, ignoresContext := range map[string]bool{"wait is cancelled": false, "granted too late": true} {
 		t.Run(name, func(t *testing.T) {
 			engine := locktest.New(t)
-			locks, granted := &waiting{Locker: engine}, make(chan struct{})
+			locks, granted := &countingLocker{Locker: engine}, make(chan struct{})
 			locks.Locker = core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
 				if ignoresContext { // a lock that is granted just as the handler returns
 					<-granted
@@ -379,14 +379,14 @@ func TestStream_HandlerReturnsWhileReceiverWaits(t *testing.T) {
 			got := make(chan error, 1)
 			s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 				go func() { got <- receive(ss) }()
-				eventually(t, "the receiver waits", func() bool { return locks.now.Load() == 1 })
+				eventually(t, "the receiver waits", func() bool { return locks.inProgress.Load() == 1 })
 				return nil
 			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(core.Forever)))
-			if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
+			if err := waitForEnd(s.openFollow(context.Background(), order("42"))); err != nil {
 				t.Fatal(err)
 			}
 			close(granted)
-			if err := wait(t, got, "the receiver's end"); err == nil {
+			if err := await(t, got, "the receiver's end"); err == nil {
 				t.Fatal("the receiver went on without a lock")
 			}
 			if ignoresContext {
@@ -405,7 +405,7 @@ func TestStream_LaterMessageInAnotherSpelling(t *testing.T) {
 		return nil
 	}}, grpclock.Int(byOrder), grpclock.WithLocker(locktest.New(t)))
 
-	cs := s.follow(t.Context(), order("42"), order("042"), `{}`, order("43"))
+	cs := s.openFollow(t.Context(), order("42"), order("042"), `{}`, order("43"))
 	wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 	if n := received.Load(); n != 3 {
 		t.Errorf("the handler got %d messages, want 3", n)
@@ -421,5 +421,5 @@ func TestStream_EarlyContextIsReentrant(t *testing.T) {
 		}
 		return core.Do(early, locks, "order.id:42", func(context.Context) error { return nil })
 	}}, byOrder, grpclock.WithLocker(locks))
-	wantStatus(t, waitForEnd(s.follow(t.Context(), order("42"))), codes.OK, "")
+	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"))), codes.OK, "")
 }

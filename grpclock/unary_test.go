@@ -36,8 +36,8 @@ func blockingHandler() (h handlers, started chan struct{}, release chan struct{}
 	return h, started, release
 }
 
-// background makes a call and returns a channel with its error.
-func background(call func() error) <-chan error {
+// callInBackground makes a call and returns a channel with its error.
+func callInBackground(call func() error) <-chan error {
 	done := make(chan error, 1)
 	go func() { done <- call() }()
 	return done
@@ -231,12 +231,12 @@ func TestUnary_IgnoresOwnerWithoutSecret(t *testing.T) {
 	h, started, release := blockingHandler()
 	locks := locktest.New(t)
 	s := startShop(t, h, byOrder, grpclock.WithLocker(locks))
-	done := background(func() error { return s.call(context.Background(), methodPay, order("42")) })
-	wait(t, started, "the start")
+	done := callInBackground(func() error { return s.call(context.Background(), methodPay, order("42")) })
+	await(t, started, "the start")
 	ctx := withMetadata("latchkit-owner", strings.Repeat("0", 32), "latchkit-fence", "9", "x-latchkit-owner", "1")
 	wantStatus(t, s.call(ctx, methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
 	close(release)
-	if err := wait(t, done, "the response"); err != nil {
+	if err := await(t, done, "the response"); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -249,17 +249,17 @@ func TestUnary_DeadlineWhileWaiting(t *testing.T) {
 	}
 	defer lease.Release(context.Background())
 	var seen error
-	within := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, h grpc.UnaryHandler) (resp any, err error) {
+	withDeadline := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, h grpc.UnaryHandler) (resp any, err error) {
 		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 		defer cancel()
 		resp, seen = h(ctx, req)
 		return resp, seen
 	}
-	s := startServer(t, handlers{}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(within,
+	s := startServer(t, handlers{}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(withDeadline,
 		grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(core.Forever))))})
 	wantStatus(t, s.call(context.Background(), methodPay, order("42")), codes.DeadlineExceeded, grpclock.ReasonWaitEnded)
 	if !errors.Is(seen, core.ErrNotAcquired) || !errors.Is(seen, context.DeadlineExceeded) {
-		t.Fatalf("%v does not say both", seen)
+		t.Fatalf("%v must match ErrNotAcquired and DeadlineExceeded", seen)
 	}
 }
 
@@ -271,11 +271,11 @@ func TestNamed_SharesLockAcrossMethods(t *testing.T) {
 		methodCancel: grpclock.Named("order", grpclock.Field("card")),
 	})
 	s := startShop(t, h, byMethod, grpclock.WithLocker(locks))
-	done := background(func() error { return s.call(context.Background(), methodPay, order("42")) })
-	wait(t, started, "the start")
+	done := callInBackground(func() error { return s.call(context.Background(), methodPay, order("42")) })
+	await(t, started, "the start")
 	wantStatus(t, s.call(context.Background(), methodCancel, `{"card":"42"}`), codes.Aborted, grpclock.ReasonBusy)
 	close(release)
-	if err := wait(t, done, "the response"); err != nil {
+	if err := await(t, done, "the response"); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -294,7 +294,7 @@ func TestWithMethods_OthersAreNotLocked(t *testing.T) {
 			if err := s.call(context.Background(), methodCancel, `{}`); err != nil {
 				t.Fatal(err)
 			}
-			if err := waitForEnd(s.follow(context.Background())); err != nil {
+			if err := waitForEnd(s.openFollow(context.Background())); err != nil {
 				t.Fatal(err)
 			}
 		})
@@ -303,7 +303,7 @@ func TestWithMethods_OthersAreNotLocked(t *testing.T) {
 
 func TestUnary_LeaseLost(t *testing.T) {
 	for name, c := range map[string]struct {
-		answer func(ctx context.Context) error
+		result func(ctx context.Context) error
 		code   codes.Code
 		reason string
 	}{
@@ -322,7 +322,7 @@ func TestUnary_LeaseLost(t *testing.T) {
 				if !errors.Is(context.Cause(ctx), core.ErrLost) {
 					t.Errorf("the cause is %v", context.Cause(ctx))
 				}
-				return c.answer(ctx)
+				return c.result(ctx)
 			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
 			for range 2 { // there is no cooldown
 				err := s.call(context.Background(), methodPay, order("42"))
@@ -371,7 +371,7 @@ func TestWithReplay_Status(t *testing.T) {
 // Setting metadata after the client has left must not fail, or the retry would pay again.
 func TestWithReplay_ClientDisconnects(t *testing.T) {
 	ctx, hangUp := context.WithCancel(context.Background())
-	runs, heard := 0, make(chan error, 1)
+	runs, handlerErr := 0, make(chan error, 1)
 	var call context.Context // ends when the server knows that the client has gone
 	outer := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
 		call = ctx
@@ -389,12 +389,12 @@ func TestWithReplay_ClientDisconnects(t *testing.T) {
 			time.Sleep(time.Millisecond) // the transport ends a moment later
 		}
 		err = errors.Join(err, grpc.SetHeader(ctx, location), grpc.SendHeader(ctx, location), grpc.SetTrailer(ctx, location))
-		heard <- err
+		handlerErr <- err
 		return err
 	}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(outer,
 		grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour)))})
 	wantStatus(t, s.call(ctx, methodPay, order("42")), codes.Canceled, "")
-	if err := wait(t, heard, "the handler's end"); err != nil {
+	if err := await(t, handlerErr, "the handler's end"); err != nil {
 		t.Errorf("setting metadata failed: %v", err)
 	}
 	eventually(t, "the response", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
@@ -413,8 +413,8 @@ func TestWithReplay_OtherMessage(t *testing.T) {
 
 func TestWithReplay_StreamIsCompleted(t *testing.T) {
 	s := startShop(t, handlers{stream: receive}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour))
-	if err := waitForEnd(s.follow(context.Background(), order("42"))); err != nil {
+	if err := waitForEnd(s.openFollow(context.Background(), order("42"))); err != nil {
 		t.Fatal(err)
 	}
-	wantStatus(t, waitForEnd(s.follow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
+	wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
 }

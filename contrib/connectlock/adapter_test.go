@@ -19,7 +19,7 @@ import (
 func TestAdapterSuite(t *testing.T) {
 	t.Run("unary", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
-			s := serve(t, service, byOrder)
+			s := startSuiteShop(t, service, byOrder)
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
 				resp, err := s.client("/shop.Orders/"+op).CallUnary(ctx, newRequest(id))
 				if err != nil {
@@ -31,7 +31,7 @@ func TestAdapterSuite(t *testing.T) {
 	})
 	t.Run("stream by its first message", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
-			s := serve(t, service, byOrder)
+			s := startSuiteShop(t, service, byOrder)
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
 				return toAnswer(upload(s.client("/shop.Uploads/"+op, connect.WithGRPC()).CallClientStream(ctx), id))
 			}
@@ -39,7 +39,7 @@ func TestAdapterSuite(t *testing.T) {
 	})
 	t.Run("stream by its header", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
-			s := serve(t, service, connectlock.Named("order", connectlock.Header("Order-Id")))
+			s := startSuiteShop(t, service, connectlock.Named("order", connectlock.Header("Order-Id")))
 			return func(ctx context.Context, op, id string) adaptertest.Answer {
 				stream := s.client("/shop.Uploads/"+op, connect.WithGRPCWeb()).CallClientStream(ctx)
 				stream.RequestHeader().Set("Order-Id", id)
@@ -55,8 +55,8 @@ func TestLinks(t *testing.T) {
 		adaptertest.Breaker, adaptertest.Miniredis, "testing", "github.com/latchkit/latchkit/internal/admit/web")
 }
 
-// serve starts a shop that implements service with unary and with client-streaming methods.
-func serve(t *testing.T, service adaptertest.Service, key connectlock.KeyFunc) *shop {
+// startSuiteShop starts a shop that implements service with unary and with client-streaming methods.
+func startSuiteShop(t *testing.T, service adaptertest.Service, key connectlock.KeyFunc) *shop {
 	o := service.Options
 	opts := []connectlock.Option{
 		connectlock.WithAcquire(o.Acquire...), connectlock.WithCooldown(o.Cooldown), connectlock.WithReplay(o.Replay),
@@ -118,6 +118,6 @@ var reasons = map[string]admit.Reason{
 }
 
 func toAnswer(err error) adaptertest.Answer {
-	reason, retryAfter := details(err)
+	reason, retryAfter := rejectionDetails(err)
 	return adaptertest.Answer{Reason: reasons[reason], RetryAfter: retryAfter, Failed: err != nil && reason == ""}
 }

@@ -44,6 +44,24 @@ func serveOrders(lock connect.Interceptor) orders {
 	return orders{httptest.NewServer(mux)}
 }
 
+// lockedOrders is the example service with locks of its own.
+type lockedOrders struct {
+	orders
+	locks *core.Locks
+}
+
+// serveLocked serves behind connectlock.NewInterceptor(key, opts...), with locks in memory.
+func serveLocked(key connectlock.KeyFunc, opts ...connectlock.Option) lockedOrders {
+	locks := newLocks(core.Local())
+	lock := connectlock.NewInterceptor(key, append(opts, connectlock.WithLocker(locks))...)
+	return lockedOrders{serveOrders(lock), locks}
+}
+
+func (o lockedOrders) Close() {
+	o.orders.Close()
+	_ = o.locks.Close(context.Background())
+}
+
 func (o orders) client(method string, opts ...connect.ClientOption) *connect.Client[wrapperspb.StringValue, wrapperspb.StringValue] {
 	return connect.NewClient[wrapperspb.StringValue, wrapperspb.StringValue](o.Client(), o.URL+"/shop.Orders/"+method, opts...)
 }
@@ -101,11 +119,8 @@ func ExampleNewInterceptor() {
 }
 
 func ExampleField() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Field("value")
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -114,11 +129,8 @@ func ExampleField() {
 }
 
 func ExampleHeader() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Header("Idempotency-Key")
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
@@ -127,11 +139,8 @@ func ExampleHeader() {
 }
 
 func ExampleNamed() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -140,11 +149,8 @@ func ExampleNamed() {
 }
 
 func ExampleInt() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Int(connectlock.Field("value")))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "042")
@@ -155,11 +161,8 @@ func ExampleInt() {
 }
 
 func ExampleUUID() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.UUID(connectlock.Field("value")))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "8E03978E40D543E8BC936894A57F9324")
@@ -168,11 +171,8 @@ func ExampleUUID() {
 }
 
 func ExampleJoin() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Join(connectlock.Header("Tenant"), connectlock.Named("order", connectlock.Field("value")))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "42", "Tenant", "acme")
@@ -181,14 +181,11 @@ func ExampleJoin() {
 }
 
 func ExamplePerMethod() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.PerMethod(map[string]connectlock.KeyFunc{
 		"/shop.Orders/Pay":    connectlock.Field("value"),
 		"/shop.Orders/Cancel": connectlock.Header("Order-Id"),
 	}))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
+	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -214,15 +211,11 @@ func ExampleWithLocker() {
 
 // Calls wait for the lock instead of being rejected.
 func ExampleWithAcquire() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
-		connectlock.WithAcquire(core.WithWait(5*time.Second))))
+	service := serveLocked(key, connectlock.WithAcquire(core.WithWait(5*time.Second)))
 	defer service.Close()
 
-	other, _ := locks.Acquire(context.Background(), "order:42")
+	other, _ := service.locks.Acquire(context.Background(), "order:42")
 	time.AfterFunc(10*time.Millisecond, func() { other.Release(context.Background()) })
 	service.call("Pay", "42")
 	// Output:
@@ -230,12 +223,8 @@ func ExampleWithAcquire() {
 }
 
 func ExampleWithCooldown() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
-		connectlock.WithCooldown(time.Minute)))
+	service := serveLocked(key, connectlock.WithCooldown(time.Minute))
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -248,12 +237,8 @@ func ExampleWithCooldown() {
 }
 
 func ExampleWithReplay() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Header("Idempotency-Key")
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
-		connectlock.WithReplay(24*time.Hour)))
+	service := serveLocked(key, connectlock.WithReplay(24*time.Hour))
 	defer service.Close()
 
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
@@ -267,13 +252,10 @@ func ExampleWithReplay() {
 
 // With 0, a retry is rejected and no response is stored.
 func ExampleWithMaxReplay() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Header("Idempotency-Key")
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+	service := serveLocked(key,
 		connectlock.WithReplay(24*time.Hour),
-		connectlock.WithMaxReplay(0)))
+		connectlock.WithMaxReplay(0))
 	defer service.Close()
 
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
@@ -285,13 +267,10 @@ func ExampleWithMaxReplay() {
 
 // Retries may differ in anything but the amount.
 func ExampleWithFingerprint() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Header("Idempotency-Key")
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+	service := serveLocked(key,
 		connectlock.WithReplay(24*time.Hour),
-		connectlock.WithFingerprint(connectlock.Header("Amount"))))
+		connectlock.WithFingerprint(connectlock.Header("Amount")))
 	defer service.Close()
 
 	service.call("Pay", "sent at 12:00", "Idempotency-Key", "8e03", "Amount", "5")
@@ -304,13 +283,10 @@ func ExampleWithFingerprint() {
 }
 
 func ExampleWithoutFingerprint() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Header("Idempotency-Key")
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+	service := serveLocked(key,
 		connectlock.WithReplay(24*time.Hour),
-		connectlock.WithoutFingerprint()))
+		connectlock.WithoutFingerprint())
 	defer service.Close()
 
 	service.call("Pay", "first delivery", "Idempotency-Key", "8e03")
@@ -322,13 +298,10 @@ func ExampleWithoutFingerprint() {
 
 // A payment is finished even if its client disconnects, but may not take more than a minute.
 func ExampleWithDetached() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+	service := serveLocked(key,
 		connectlock.WithDetached(),
-		connectlock.WithAcquire(core.WithMaxHold(time.Minute))))
+		connectlock.WithAcquire(core.WithMaxHold(time.Minute)))
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -337,15 +310,11 @@ func ExampleWithDetached() {
 }
 
 func ExampleWithRetryAfter() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
-		connectlock.WithRetryAfter(5*time.Second)))
+	service := serveLocked(key, connectlock.WithRetryAfter(5*time.Second))
 	defer service.Close()
 
-	other, _ := locks.Acquire(context.Background(), "order:42")
+	other, _ := service.locks.Acquire(context.Background(), "order:42")
 	defer other.Release(context.Background())
 	_, err := service.client("Pay").CallUnary(context.Background(), connect.NewRequest(wrapperspb.String("42")))
 
@@ -358,12 +327,8 @@ func ExampleWithRetryAfter() {
 }
 
 func ExampleWithMethods() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
-		connectlock.WithMethods("/shop.Orders/Pay")))
+	service := serveLocked(key, connectlock.WithMethods("/shop.Orders/Pay"))
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -374,12 +339,8 @@ func ExampleWithMethods() {
 }
 
 func ExampleWithPerMethod() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
-		connectlock.WithPerMethod()))
+	service := serveLocked(key, connectlock.WithPerMethod())
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -391,12 +352,8 @@ func ExampleWithPerMethod() {
 
 // Calls are rejected while a fallback can only lock within this process.
 func ExampleWithAllowDegraded() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
-		connectlock.WithAllowDegraded(false)))
+	service := serveLocked(key, connectlock.WithAllowDegraded(false))
 	defer service.Close()
 
 	service.call("Pay", "42")
@@ -406,15 +363,12 @@ func ExampleWithAllowDegraded() {
 
 // A declined payment is final, so its repetitions are rejected too.
 func ExampleWithSuccess() {
-	locks := newLocks(core.Local())
-	defer locks.Close(context.Background())
-
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+	service := serveLocked(key,
 		connectlock.WithCooldown(time.Minute),
 		connectlock.WithSuccess(func(_ context.Context, _ any, err error) bool {
 			return err == nil || connect.CodeOf(err) == connect.CodeFailedPrecondition
-		})))
+		}))
 	defer service.Close()
 
 	service.call("Pay", "42")

@@ -121,8 +121,8 @@ func (serverTimeout) WrapStreamingClient(next connect.StreamingClientFunc) conne
 	return next
 }
 
-// details returns the reason and the retry delay of a rejection, or zero values for other errors.
-func details(err error) (reason string, retryAfter time.Duration) {
+// rejectionDetails returns the reason and the retry delay of a rejection, or zero values for other errors.
+func rejectionDetails(err error) (reason string, retryAfter time.Duration) {
 	var connectErr *connect.Error
 	if !errors.As(err, &connectErr) {
 		return "", 0
@@ -142,7 +142,7 @@ func details(err error) (reason string, retryAfter time.Duration) {
 
 func wantRejection(t testing.TB, err error, code connect.Code, reason string) {
 	t.Helper()
-	if got, _ := details(err); connect.CodeOf(err) != code || got != reason {
+	if got, _ := rejectionDetails(err); connect.CodeOf(err) != code || got != reason {
 		t.Errorf("got %v with reason %q, want %v with reason %q", err, got, code, reason)
 	}
 }
