@@ -29,8 +29,7 @@ func StreamServerInterceptor(key KeyFunc, opts ...Option) grpc.StreamServerInter
 
 		stream := &lockedStream{ServerStream: ss}
 		if server.OutlivesClient() {
-			stream.recorder = newMetadataRecorder(ctx)
-			ctx = stream.recorder.install(ctx)
+			ctx, stream.recorder = recordMetadata(ctx)
 		}
 		return server.ServeStream(ctx, method, streamConn{ss}, func(lock *rpc.Stream) error {
 			stream.lock = lock
@@ -70,8 +69,8 @@ func (s *lockedStream) SetHeader(md metadata.MD) error {
 	return s.unlessClientLeft(s.ServerStream.SetHeader(md))
 }
 
-// SendHeader sends nothing after a rejection, because a client retries only a call that was answered
-// with trailers alone.
+// SendHeader sends nothing after a rejection, because a client retries only a call that ended with
+// trailers alone.
 func (s *lockedStream) SendHeader(md metadata.MD) error {
 	if err := s.lock.Rejection(); err != nil {
 		return err

@@ -52,8 +52,7 @@ type unaryCall struct {
 
 func (c *unaryCall) Handle(ctx context.Context) (any, error) {
 	if c.server.OutlivesClient() {
-		c.recorder = newMetadataRecorder(ctx)
-		ctx = c.recorder.install(ctx)
+		ctx, c.recorder = recordMetadata(ctx)
 	}
 	if c.server.Replays() {
 		c.replyHeader = replyHeaderOf(ctx)
@@ -65,9 +64,9 @@ func (c *unaryCall) Handle(ctx context.Context) (any, error) {
 }
 
 func (c *unaryCall) Metadata() (header, trailer rpc.Metadata, ok bool) {
-	header, trailer, ok = c.recorder.added()
-	if !ok || c.replyHeader == nil {
-		return header, trailer, ok
+	header, trailer = c.recorder.recorded()
+	if c.replyHeader == nil {
+		return header, trailer, true
 	}
 
 	added, ok := rpc.Added(c.outerReplyHeader, copyReplyHeader(c.replyHeader))
