@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"connectrpc.com/connect"
 
@@ -21,17 +22,26 @@ var framework = &rpc.Framework{
 	Status:         statusOf,
 }
 
-// incomingCall is what key functions need to know about a call besides its message.
+// incomingCall is what the lock needs to know about a call besides its message.
 type incomingCall struct {
 	procedure string
 	protocol  string
 	header    http.Header
+
+	// firstDeadline is the deadline that the call had at its outermost lock, or the zero time.
+	firstDeadline time.Time
 }
 
 type incomingCallKey struct{}
 
 func withCall(ctx context.Context, spec connect.Spec, peer connect.Peer, header http.Header) context.Context {
-	return context.WithValue(ctx, incomingCallKey{}, incomingCall{spec.Procedure, peer.Protocol, header})
+	call := incomingCall{procedure: spec.Procedure, protocol: peer.Protocol, header: header}
+	if outer := callOf(ctx); outer.procedure == call.procedure {
+		call.firstDeadline = outer.firstDeadline
+	} else {
+		call.firstDeadline, _ = ctx.Deadline()
+	}
+	return context.WithValue(ctx, incomingCallKey{}, call)
 }
 
 // callOf returns the call that ctx belongs to. Outside of an interceptor it is empty.

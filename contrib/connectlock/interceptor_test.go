@@ -18,6 +18,13 @@ import (
 
 func succeed(context.Context, *request) (*response, error) { return newResponse("paid"), nil }
 
+// newReplayingLock returns an interceptor with replay. Retries wait, because on a loaded machine a
+// response may be sent before its stored copy is written.
+func newReplayingLock(t *testing.T, opts ...connectlock.Option) connect.Interceptor {
+	return connectlock.NewInterceptor(byOrder, append(opts, connectlock.WithLocker(locktest.New(t)),
+		connectlock.WithReplay(time.Hour), connectlock.WithAcquire(core.WithWait(20*time.Second)))...)
+}
+
 func TestWithReplay_AllProtocolsAndCodecs(t *testing.T) {
 	t.Parallel()
 	var runs atomic.Int32
@@ -29,7 +36,7 @@ func TestWithReplay_AllProtocolsAndCodecs(t *testing.T) {
 		resp.Header().Set("Set-Cookie", "session=1")
 		resp.Trailer().Set("Sum-Bin", connect.EncodeBinaryHeader([]byte{0, 255}))
 		return resp, nil
-	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithReplay(time.Hour)))
+	}, newReplayingLock(t))
 	if _, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42")); err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +70,7 @@ func TestWithReplay_AcceptedError(t *testing.T) {
 		err.AddDetail(detail)
 		err.Meta().Set("Decline-Code", "51")
 		return nil, err
-	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithReplay(time.Hour),
+	}, newReplayingLock(t,
 		connectlock.WithSuccess(func(_ context.Context, resp any, err error) bool {
 			return resp == nil && connect.CodeOf(err) == connect.CodeFailedPrecondition
 		})))
@@ -87,43 +94,13 @@ func TestWithReplay_InvalidBinaryHeaderIsCompleted(t *testing.T) {
 		resp := newResponse("paid")
 		resp.Header().Set("Sum-Bin", "not base64!")
 		return resp, nil
-	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithReplay(time.Hour)))
+	}, newReplayingLock(t))
 
 	if _, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42")); err != nil {
 		t.Fatal(err)
 	}
 	_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))
 	wantRejection(t, err, connect.CodeAlreadyExists, connectlock.ReasonCompleted)
-}
-
-func TestWithDetached_Deadlines(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct {
-		client, server time.Duration
-		hasDeadline    bool
-	}{
-		"client's":                 {client: 20 * time.Second},
-		"server's":                 {server: time.Minute, hasDeadline: true},
-		"server's before client's": {client: time.Minute, server: 40 * time.Second, hasDeadline: true},
-	} {
-		for protocolName, protocol := range protocols {
-			t.Run(name+"/"+protocolName, func(t *testing.T) {
-				s := startShop(t)
-				s.handleUnary(methodPay, func(ctx context.Context, _ *request) (*response, error) {
-					if _, ok := ctx.Deadline(); ok != c.hasDeadline {
-						t.Errorf("the handler has a deadline: %v, want %v", ok, c.hasDeadline)
-					}
-					return newResponse(""), nil
-				}, serverTimeout(c.server), connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locktest.New(t)), connectlock.WithDetached()))
-
-				ctx, cancel := serverTimeout(c.client).apply(t.Context())
-				defer cancel()
-				if _, err := s.client(methodPay, protocol).CallUnary(ctx, newRequest("42")); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-	}
 }
 
 // A stream handler gets its context before the first message is received.

@@ -60,11 +60,8 @@ func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(kee
 // The context still ends with the lease, and at a deadline that the server has set. A call that is
 // waiting for the lock always ends with its client.
 //
-// A context shows only its earliest deadline, so a shorter timeout of the client hides that of an
-// outer interceptor. connect also does not reveal who set a deadline. If the request has a timeout
-// header, a deadline counts as the server's only if it is earlier than that timeout by a margin:
-// half of the timeout, but at least 500 ms and at most 5 s. To limit every handler, use
-// [core.WithMaxHold].
+// A deadline that is set outside of the lock may be taken for the client's and ignored: see "Timeouts"
+// in docs/rpc.md. To limit every handler, use [core.WithMaxHold].
 func WithDetached() Option { return newOption(rpc.WithDetached()) }
 
 // WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
@@ -103,7 +100,7 @@ func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegrad
 
 // WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default
 // only OK does. success receives the handler's response message and error. resp is nil for streams.
-// For a stream that failed only because its response did not reach the client, err is nil.
+// For a stream that began to send and failed only because it was cut off, err is nil.
 func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Option {
 	return newOption(rpc.WithSuccess(success))
 }

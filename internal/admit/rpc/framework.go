@@ -20,8 +20,9 @@ type Framework struct {
 	// "-bin" are decoded.
 	Metadata func(ctx context.Context, name string) ([]string, error)
 
-	// ClientDeadline returns the deadline of ctx if it is the client's timeout, and the zero time if
-	// there is none or the server has set it. It is called when a call reaches the interceptor.
+	// ClientDeadline returns the deadline of ctx if it may be the client's timeout, and the zero time
+	// if there is none or it is certain that the server has set it. It is called when a call reaches
+	// the interceptor.
 	ClientDeadline func(ctx context.Context) time.Time
 
 	// Status returns the status that the client receives for a handler's non-nil error.
