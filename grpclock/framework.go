@@ -36,7 +36,8 @@ func statusOf(err error) *spb.Status {
 }
 
 // clientDeadline returns the deadline of ctx if it is the client's timeout. grpc-go puts that on the
-// context of the transport stream, which interceptors cannot change.
+// context of the transport stream, which interceptors cannot change. It then discards the timeout
+// header, so a deadline that the server adds to that context counts as the client's too.
 func clientDeadline(ctx context.Context) time.Time {
 	deadline, hasDeadline := ctx.Deadline()
 	timeout, hasTimeout := transportContext(ctx).Deadline()

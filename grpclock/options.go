@@ -59,7 +59,8 @@ func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(kee
 // waiting for the lock always ends with its client.
 //
 // A context shows only its earliest deadline, so a shorter timeout of the client hides that of an
-// outer interceptor. To limit every handler, use [core.WithMaxHold].
+// outer interceptor. To limit every handler, use [core.WithMaxHold]. "Timeouts" in docs/rpc.md lists
+// the deadlines that are ignored.
 func WithDetached() Option { return newOption(rpc.WithDetached()) }
 
 // WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
@@ -98,8 +99,8 @@ func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegrad
 
 // WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default
 // only OK does. success receives what the handler returned, with a nil resp for streams.
-// grpc.Method(ctx) names the method. For a stream that failed only because its response did not
-// reach the client, err is nil.
+// grpc.Method(ctx) names the method. For a stream that began to send and failed only
+// because it was cut off, err is nil.
 func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Option {
 	return newOption(rpc.WithSuccess(success))
 }

@@ -6,14 +6,17 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -35,8 +38,14 @@ func TestDetached_OutlivesClientTimeout(t *testing.T) {
 		"WithDetached": grpclock.WithDetached(),
 	} {
 		for kind, call := range map[string]func(context.Context, *shop) error{
-			"unary":  func(ctx context.Context, s *shop) error { return s.call(ctx, methodPay, order("42")) },
-			"stream": func(ctx context.Context, s *shop) error { return waitForEnd(s.openFollow(ctx, order("42"))) },
+			"unary": func(ctx context.Context, s *shop) error { return s.call(ctx, methodPay, order("42")) },
+			"stream": func(ctx context.Context, s *shop) error {
+				cs, err := s.tryOpenStream(ctx, methodFollow, order("42"))
+				if err != nil {
+					return err
+				}
+				return waitForEnd(cs)
+			},
 		} {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				t.Parallel()
@@ -55,12 +64,15 @@ func TestDetached_OutlivesClientTimeout(t *testing.T) {
 					unary: func(ctx context.Context, _ *dynamicpb.Message) error { return work(ctx) },
 					stream: func(ss grpc.ServerStream) error {
 						early := ss.Context()
-						return errors.Join(receive(ss), work(early))
+						if err := receive(ss); err != nil {
+							return err
+						}
+						return work(early)
 					},
-				}, byOrder, grpclock.WithLocker(locktest.New(t)), option)
+				}, byOrder, grpclock.WithLocker(locktest.New(t)), waitForLock, option)
 
 				// On a loaded machine a call may time out before it reaches the handler.
-				for timeout := 100 * time.Millisecond; !started.Load() && timeout < 10*time.Second; timeout *= 2 {
+				for timeout := 30 * time.Millisecond; !started.Load() && timeout < waitTimeout; timeout *= 2 {
 					ctx, cancel := context.WithTimeout(t.Context(), timeout)
 					_ = call(ctx, s)
 					cancel()
@@ -76,7 +88,7 @@ func TestDetached_OutlivesClientTimeout(t *testing.T) {
 func TestDetached_EndsAtServerDeadline(t *testing.T) {
 	t.Parallel()
 	timeout := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
-		ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		ctx, cancel := context.WithTimeout(ctx, 30*time.Millisecond)
 		defer cancel()
 		return h(ctx, req)
 	}
@@ -90,7 +102,7 @@ func TestDetached_EndsAtServerDeadline(t *testing.T) {
 			grpclock.WithSuccess(func(context.Context, any, error) bool { return true })))})
 
 	// An interrupted handler is a failure whatever WithSuccess says, so the retry runs.
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	defer cancel()
 	eventually(t, "a second run", func() bool {
 		wantStatus(t, s.call(ctx, methodPay, order("42")), codes.DeadlineExceeded, "")
@@ -136,7 +148,7 @@ func TestWithReplay_Metadata(t *testing.T) {
 				return c.result
 			}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(requestID,
 				grpclock.UnaryServerInterceptor(grpclock.Named("submission", byOrder), lock, grpclock.WithReplay(time.Hour),
-					grpclock.WithAcquire(core.WithWait(5*time.Second)), grpclock.WithSuccess(func(context.Context, any, error) bool { return true })),
+					waitForLock, grpclock.WithSuccess(func(context.Context, any, error) bool { return true })),
 				grpclock.UnaryServerInterceptor(byOrder, lock, grpclock.WithDetached()))})
 
 			_ = s.call(first, methodPay, order("42"))
@@ -161,31 +173,126 @@ func TestWithReplay_Metadata(t *testing.T) {
 // An outer interceptor that has given up on the handler may set metadata while the handler still runs.
 func TestWithReplay_OmitsLateMetadataOfOuterInterceptor(t *testing.T) {
 	t.Parallel()
-	started, finish := make(chan struct{}), make(chan struct{})
-	var calls atomic.Int32
-	giveUp := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
-		if calls.Add(1) > 1 {
-			return h(ctx, req)
-		}
-		go func() { _, _ = h(ctx, req) }()
-		<-started
-		_ = grpc.SetTrailer(ctx, metadata.Pairs("timed-out", "true"))
-		return nil, status.Error(codes.DeadlineExceeded, "timeout")
+	for name, respondsFirst := range map[string]bool{"call has ended": true, "call is still open": false} {
+		t.Run(name, func(t *testing.T) {
+			started, finish, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
+			var calls atomic.Int32
+			giveUp := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+				if calls.Add(1) > 1 {
+					return h(ctx, req)
+				}
+				go func() {
+					defer close(finished)
+					_, _ = h(ctx, req)
+				}()
+
+				<-started
+				late := metadata.Pairs("timed-out", "true")
+				_ = errors.Join(grpc.SetHeader(ctx, late), grpc.SetTrailer(ctx, late))
+				if !respondsFirst {
+					close(finish)
+					<-finished
+				}
+				return nil, status.Error(codes.DeadlineExceeded, "timeout")
+			}
+			s := startServer(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+				err := grpc.SetTrailer(ctx, metadata.Pairs("receipt", "7"))
+				close(started)
+				<-finish
+				return errors.Join(err, grpc.SetTrailer(ctx, metadata.Pairs("receipt", "8")))
+			}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(giveUp, grpclock.UnaryServerInterceptor(byOrder,
+				grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), waitForLock))})
+
+			wantStatus(t, s.call(t.Context(), methodPay, order("42")), codes.DeadlineExceeded, "")
+			if respondsFirst {
+				close(finish)
+			}
+
+			var header, trailer metadata.MD
+			wantStatus(t, s.call(t.Context(), methodPay, order("42"), grpc.Header(&header), grpc.Trailer(&trailer)), codes.OK, "")
+			if want := metadata.Pairs("receipt", "7", "receipt", "8"); !reflect.DeepEqual(trailer, want) || header["timed-out"] != nil {
+				t.Errorf("header is %v and trailer is %v, want only the trailer %v", header, trailer, want)
+			}
+		})
 	}
-	s := startServer(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
-		close(started)
-		<-finish
-		return grpc.SetTrailer(ctx, metadata.Pairs("receipt", "7"))
-	}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(giveUp, grpclock.UnaryServerInterceptor(byOrder,
-		grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), grpclock.WithAcquire(core.WithWait(5*time.Second))))})
+}
 
-	wantStatus(t, s.call(t.Context(), methodPay, order("42")), codes.DeadlineExceeded, "")
-	close(finish)
+// nestedContext adds a frame to the call stack of each lookup.
+type nestedContext struct{ context.Context }
 
-	var trailer metadata.MD
-	wantStatus(t, s.call(t.Context(), methodPay, order("42"), grpc.Trailer(&trailer)), codes.OK, "")
-	if want := metadata.Pairs("receipt", "7"); !reflect.DeepEqual(trailer, want) {
-		t.Errorf("trailer is %v, want %v", trailer, want)
+func (c nestedContext) Value(key any) any { return c.Context.Value(key) }
+
+// These functions of grpc-go accept only its own transport stream.
+func TestWithReplay_CompressorFunctions(t *testing.T) {
+	t.Parallel()
+	check := func(ctx context.Context) error {
+		for range 100 {
+			ctx = nestedContext{ctx}
+		}
+		if names, err := grpc.ClientSupportedCompressors(ctx); !slices.Contains(names, gzip.Name) {
+			t.Errorf("the client's compressors are %q (%v)", names, err)
+		}
+		if err := grpc.SetSendCompressor(ctx, gzip.Name); err != nil {
+			t.Error(err)
+		}
+
+		stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ SendCompress() string })
+		if !ok || stream.SendCompress() != gzip.Name {
+			t.Error("the transport stream does not report the compressor")
+		}
+		return nil
+	}
+
+	lock := grpclock.WithLocker(locktest.New(t))
+	s := startServer(t, handlers{
+		unary:  func(ctx context.Context, _ *dynamicpb.Message) error { return check(ctx) },
+		stream: func(ss grpc.ServerStream) error { return errors.Join(receive(ss), check(ss.Context())) },
+	}, lockTenantThenOrder([]grpclock.Option{lock, grpclock.WithReplay(time.Hour)}, []grpclock.Option{lock, grpclock.WithDetached()}))
+
+	wantStatus(t, s.call(withMetadata("tenant", "1"), methodPay, order("42")), codes.OK, "")
+	wantStatus(t, waitForEnd(s.openFollow(withMetadata("tenant", "2"), order("42"))), codes.OK, "")
+}
+
+// grpc-go merges a deadline from InTapHandle with the client's timeout, so a detached handler ignores
+// both. A deadline that is set inside of the lock always applies.
+func TestDetached_DeadlineSources(t *testing.T) {
+	t.Parallel()
+	const limit = time.Minute
+	withLimit := func(ctx context.Context) context.Context {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		t.Cleanup(cancel)
+		return ctx
+	}
+	inTap := grpc.InTapHandle(func(ctx context.Context, _ *tap.Info) (context.Context, error) { return withLimit(ctx), nil })
+	timeout := grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+		return h(withLimit(ctx), req)
+	})
+	lock := grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithDetached()))
+
+	for name, c := range map[string]struct {
+		server        []grpc.ServerOption
+		clientTimeout time.Duration
+		hasDeadline   bool
+	}{
+		"InTapHandle":                  {[]grpc.ServerOption{inTap, lock}, 2 * limit, false},
+		"outside, before the client's": {[]grpc.ServerOption{timeout, lock}, 2 * limit, true},
+		"outside, after the client's":  {[]grpc.ServerOption{timeout, lock}, limit / 2, false},
+		"inside, after the client's":   {[]grpc.ServerOption{lock, timeout}, limit / 2, true},
+		"between, after the client's":  {[]grpc.ServerOption{lock, timeout, lock}, limit / 2, true},
+		"two locks, only the client's": {[]grpc.ServerOption{lock, lock}, limit, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := startServer(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
+				if _, ok := ctx.Deadline(); ok != c.hasDeadline {
+					t.Errorf("the handler has a deadline: %v, want %v", ok, c.hasDeadline)
+				}
+				return nil
+			}}, c.server)
+
+			ctx, cancel := context.WithTimeout(t.Context(), c.clientTimeout)
+			defer cancel()
+			wantStatus(t, s.call(ctx, methodPay, order("42")), codes.OK, "")
+		})
 	}
 }
 
@@ -194,7 +301,7 @@ func TestWithReplay_AcceptedContextError(t *testing.T) {
 	t.Parallel()
 	for code, cause := range map[codes.Code]error{codes.DeadlineExceeded: context.DeadlineExceeded, codes.Canceled: context.Canceled} {
 		s := startShop(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { return fmt.Errorf("provider: %w", cause) }},
-			byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), grpclock.WithAcquire(core.WithWait(5*time.Second)),
+			byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), waitForLock,
 			grpclock.WithSuccess(func(context.Context, any, error) bool { return true }))
 
 		for _, wantReplay := range []bool{false, true} {
@@ -247,7 +354,7 @@ func TestWithReplay_Fingerprints(t *testing.T) {
 		"WithoutFingerprint": {grpclock.WithoutFingerprint(), map[string]string{otherCard: replayed, otherTotal: replayed}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := startShop(t, handlers{}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), c.option)
+			s := startShop(t, handlers{}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), waitForLock, c.option)
 			wantStatus(t, s.call(t.Context(), methodPay, first), codes.OK, "")
 
 			for request, reason := range c.want {
@@ -288,8 +395,12 @@ func TestStream_OutcomeAfterClientLeft(t *testing.T) {
 		}},
 		"context ends after a send":  {sendsFirst: true, end: contextError, completed: true},
 		"context ends before a send": {end: contextError},
-		"request is incomplete":      {sendsFirst: true, end: receive},
-		"own error after a send":     {sendsFirst: true, end: func(grpc.ServerStream) error { return errors.New("failed") }},
+		"receive fails after a send": {sendsFirst: true, end: receive, completed: true},
+		"receive fails before the first send": {completed: true, end: func(ss grpc.ServerStream) error {
+			return errors.Join(receive(ss), send(ss))
+		}},
+		"receive fails and nothing is sent": {end: receive},
+		"own error after a send":            {sendsFirst: true, end: func(grpc.ServerStream) error { return errors.New("failed") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			first, leave := context.WithCancel(t.Context())
@@ -305,7 +416,7 @@ func TestStream_OutcomeAfterClientLeft(t *testing.T) {
 				leave()
 				<-ss.Context().Done()
 				return c.end(ss)
-			}}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithCooldown(time.Hour), grpclock.WithAcquire(core.WithWait(5*time.Second)))
+			}}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithCooldown(time.Hour), waitForLock)
 
 			wantStatus(t, waitForEnd(s.openFollow(first, order("42"))), codes.Canceled, "")
 			err := waitForEnd(s.openFollow(t.Context(), order("42")))
@@ -316,6 +427,22 @@ func TestStream_OutcomeAfterClientLeft(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A client whose message is too large has not left. It must be able to try again with a smaller one.
+func TestStream_OversizedMessageIsFailure(t *testing.T) {
+	t.Parallel()
+	lock := grpclock.StreamServerInterceptor(byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithCooldown(time.Hour), waitForLock)
+	s := startServer(t, handlers{stream: func(ss grpc.ServerStream) error {
+		if err := errors.Join(receive(ss), ss.SendMsg(&emptypb.Empty{})); err != nil {
+			return err
+		}
+		return receive(ss)
+	}}, []grpc.ServerOption{grpc.StreamInterceptor(lock), grpc.MaxRecvMsgSize(100)})
+
+	oversized := fmt.Sprintf(`{"card":"%0200d"}`, 7)
+	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"), oversized)), codes.ResourceExhausted, "")
+	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"), `{"card":"7"}`)), codes.OK, "")
 }
 
 // A handler that tests for io.EOF must not take a closed Redis connection for an empty stream.

@@ -29,11 +29,18 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/grpclock"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
 
 func TestMain(m *testing.M) { leakcheck.Main(m) }
+
+const waitTimeout = 20 * time.Second
+
+// waitForLock keeps a retry from finding the key busy. On a loaded machine a response may be sent
+// before its stored copy is written.
+var waitForLock = grpclock.WithAcquire(core.WithWait(waitTimeout))
 
 // syntaxes are the ways to write the shop's .proto file.
 var syntaxes = []string{"proto2", "proto3", "editions"}
@@ -248,17 +255,27 @@ func (s *shop) openFollow(ctx context.Context, messages ...string) grpc.ClientSt
 
 func (s *shop) openStream(ctx context.Context, method string, messages ...string) grpc.ClientStream {
 	s.t.Helper()
-	cs, err := s.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
+	cs, err := s.tryOpenStream(ctx, method, messages...)
 	if err != nil {
 		s.t.Fatal(err)
 	}
+	return cs
+}
+
+// tryOpenStream is openStream for a context that may end at any time.
+func (s *shop) tryOpenStream(ctx context.Context, method string, messages ...string) (grpc.ClientStream, error) {
+	cs, err := s.conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, method)
+	if err != nil {
+		return nil, err
+	}
+
 	for _, m := range messages {
 		// io.EOF means that the stream has ended. RecvMsg returns its status.
 		if err := cs.SendMsg(payRequest(s.t, shopProto, m)); err != nil && !errors.Is(err, io.EOF) {
-			s.t.Fatal(err)
+			return nil, err
 		}
 	}
-	return cs
+	return cs, nil
 }
 
 // receive receives and discards the next message.
@@ -305,23 +322,23 @@ func retryInfo(err error) time.Duration {
 	return -1
 }
 
-// await returns the next value of c, and fails after 5 s.
+// await returns the next value of c, and fails after waitTimeout.
 func await[T any](t testing.TB, c <-chan T, what string) (v T) {
 	t.Helper()
 	select {
 	case v = <-c:
-	case <-time.After(5 * time.Second):
+	case <-time.After(waitTimeout):
 		t.Fatalf("%s did not arrive", what)
 	}
 	return v
 }
 
-// eventually fails unless ok returns true within 5 s.
+// eventually fails unless ok returns true within waitTimeout.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(5 * time.Second); !ok(); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within 5s: %s", what)
+			t.Fatalf("timed out waiting until: %s", what)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -282,24 +283,28 @@ func TestStream_LeaseLost(t *testing.T) {
 
 // WithMaxHold frees the key of an idle stream, and later messages do not reach the handler.
 func TestStream_IdleClient(t *testing.T) {
-	received := make(chan error, 10)
-	s := startShop(t, handlers{
-		unary: func(context.Context, *dynamicpb.Message) error { return nil },
-		stream: func(ss grpc.ServerStream) error {
-			for {
-				if err := receive(ss); err != nil {
-					return err
-				}
-				received <- nil
+	t.Parallel()
+	const maxHold = 100 * time.Millisecond
+	locks := locktest.New(t)
+	received := make(chan context.Context, 10)
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
+		for {
+			if err := receive(ss); err != nil {
+				return err
 			}
-		},
-	}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithAcquire(core.WithMaxHold(200*time.Millisecond), core.WithTTL(200*time.Millisecond)))
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	idle := s.openFollow(ctx, order("42"))
-	await(t, received, "the first message")
-	wantStatus(t, s.call(context.Background(), methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
-	eventually(t, "the order is free", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
+			received <- ss.Context()
+		}
+	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithMaxHold(maxHold), core.WithTTL(maxHold)))
+
+	start := time.Now()
+	idle := s.openFollow(t.Context(), order("42"))
+	handlerCtx := await(t, received, "the first message")
+	wantFree(t, locks, "order.id:42")
+	if held := time.Since(start); held < maxHold {
+		t.Errorf("the key was free after %v, before the limit of %v", held, maxHold)
+	}
+	await(t, handlerCtx.Done(), "the end of the handler's context")
+
 	if err := idle.SendMsg(payRequest(t, shopProto, order("42"))); err != nil {
 		t.Fatal(err)
 	}
@@ -307,6 +312,35 @@ func TestStream_IdleClient(t *testing.T) {
 	if len(received) > 0 {
 		t.Error("the handler got the second message")
 	}
+}
+
+// A lost lease is a failure even after a send, however the handler reports it.
+func TestStream_LeaseLostAfterSend(t *testing.T) {
+	t.Parallel()
+	locks := locktest.New(t)
+	lost := make(chan struct{})
+	var reportedSuccess atomic.Bool
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
+		if err := errors.Join(receive(ss), ss.SendMsg(&emptypb.Empty{})); err != nil {
+			return err
+		}
+		_ = locks.ForceRelease(t.Context(), "order.id:42")
+		<-ss.Context().Done()
+		close(lost)
+		return status.Errorf(codes.Internal, "receive: %v", receive(ss))
+	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour),
+		grpclock.WithSuccess(func(_ context.Context, _ any, err error) bool {
+			reportedSuccess.Store(err == nil)
+			return err == nil
+		}))
+
+	cs := s.openFollow(t.Context(), order("42"), order("42"))
+	await(t, lost, "the loss")
+	wantStatus(t, waitForEnd(cs), codes.Internal, "")
+	if reportedSuccess.Load() {
+		t.Error("WithSuccess received no error")
+	}
+	wantFree(t, locks, methodFollow+" order.id:42")
 }
 
 // Old versions of grpc-go also serve a method name without its leading slash.

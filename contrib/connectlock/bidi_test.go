@@ -129,11 +129,11 @@ func TestBidiStream(t *testing.T) {
 				open(methodWait).wantLocked(t, "2", "order:2")
 			})
 
-			t.Run("an incomplete request is a failure", func(t *testing.T) {
+			t.Run("is completed if the client leaves after a response", func(t *testing.T) {
 				first := open(methodWait)
 				first.wantLocked(t, "4", "order:4")
 				first.hangUp()
-				open(methodWait).wantLocked(t, "4", "order:4")
+				open(methodWait).wantRejected(t, "4", connect.CodeAlreadyExists, connectlock.ReasonCompleted)
 			})
 		})
 	}

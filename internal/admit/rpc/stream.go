@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/genproto/googleapis/rpc/code"
+
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
@@ -47,7 +49,10 @@ type Stream struct {
 	entered    bool
 	lockedKeys []string // the keys of parts in the first message
 
-	sendAttempted, sendFailed, receiveFailed atomic.Bool
+	// These decide the outcome. The order in which they are set does not matter.
+	sendAttempted   atomic.Bool
+	broken          atomic.Bool // a send or a receive failed, and not because the lease ended
+	requestTooLarge atomic.Bool // the framework refused a message from the client
 
 	mu        sync.Mutex
 	ctx       context.Context         // parent, and then a child of the admission's context
@@ -112,7 +117,7 @@ func (s *Stream) SendMsg(m any) error {
 	s.sendAttempted.Store(true)
 	err := s.conn.SendMsg(m)
 	if err != nil {
-		s.sendFailed.Store(true)
+		s.broken.Store(true)
 	}
 	return err
 }
@@ -130,7 +135,10 @@ func (s *Stream) RecvMsg(m any) error {
 	case err == nil:
 		return s.checkLaterMessage(m)
 	case !errors.Is(err, io.EOF):
-		s.receiveFailed.Store(true)
+		s.broken.Store(true)
+		if code.Code(s.server.framework.Status(err).GetCode()) == code.Code_RESOURCE_EXHAUSTED {
+			s.requestTooLarge.Store(true)
+		}
 		return err
 	case !s.entered:
 		s.entered = true
@@ -188,8 +196,11 @@ func (s *Stream) adopt(admission *admit.Admission) bool {
 // req names another key. A message may omit the key or any part of it.
 func (s *Stream) checkLaterMessage(req any) error {
 	// The handler may have been blocked in RecvMsg since before the lease ended.
-	if err := s.Context().Err(); err != nil {
-		s.receiveFailed.Store(true)
+	ctx := s.Context()
+	if err := ctx.Err(); err != nil {
+		if admit.Loss(ctx, err) == nil {
+			s.broken.Store(true)
+		}
 		return s.conn.Interrupted(err)
 	}
 
@@ -255,7 +266,7 @@ func (s *Stream) conclude(handlerErr error) error {
 	}
 
 	result := handlerErr
-	if s.isUndeliveredSuccess(handlerErr) {
+	if s.isPartialResponse(handlerErr) {
 		result = nil
 	}
 	if rejection := admission.Conclude(s.server.report(s.outer, nil, result)); rejection != nil {
@@ -264,24 +275,27 @@ func (s *Stream) conclude(handlerErr error) error {
 	return handlerErr
 }
 
-// isUndeliveredSuccess reports whether the handler failed only because its response did not reach the
-// client. A handler that ends with "return stream.Send(receipt)" has done its work, and a retry must
-// not repeat it.
-func (s *Stream) isUndeliveredSuccess(err error) bool {
-	// After a failed receive the handler did not have the whole request.
-	if err == nil || !s.sendAttempted.Load() || s.receiveFailed.Load() {
+// isPartialResponse reports whether the handler began its response and failed with err only because
+// the stream was cut off. A handler that ends with "return stream.Send(receipt)" has done its work, and
+// a retry must not repeat it.
+func (s *Stream) isPartialResponse(err error) bool {
+	if err == nil || !s.sendAttempted.Load() {
 		return false
 	}
 
+	ctx := s.Context()
 	err = s.server.asContextError(err)
-	hasOtherCause := isRejection(err) || errors.Is(err, admit.ErrMismatch) || admit.Loss(s.Context(), err) != nil
-	if hasOtherCause {
+	wasRejected := isRejection(err) || errors.Is(err, admit.ErrMismatch) || s.requestTooLarge.Load()
+	if wasRejected || admit.Loss(ctx, err) != nil {
 		return false
 	}
 
-	// Whether the handler learns that the client has left from Send or from its context is a race.
+	// Whether the handler learns that the client has left from a send, from a receive or from its
+	// context is a race, so all three count alike. A detached context has its own timer, which may
+	// fire before that of outer.
 	isContextError := errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
-	return s.sendFailed.Load() || isContextError && s.outer.Err() != nil
+	callEnded := s.outer.Err() != nil || ctx.Err() != nil
+	return s.broken.Load() || isContextError && callEnded
 }
 
 // close releases the lock after the handler has returned or panicked.
