@@ -288,7 +288,8 @@ func ExampleWithReplay() {
 		return wrapperspb.String(fmt.Sprint("order ", orders)), nil
 	}
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Metadata("idempotency-key"), grpclock.WithLocker(locks),
-		grpclock.WithReplay(24*time.Hour))
+		grpclock.WithReplay(24*time.Hour),
+		grpclock.WithAcquire(core.WithWait(5*time.Second))) // a retry waits for the first call
 
 	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("idempotency-key", "8e03"))
 	for _, what := range []string{"2 lamps", "2 lamps", "3 lamps"} {
@@ -309,6 +310,7 @@ func ExampleWithMaxReplay() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
+		grpclock.WithAcquire(core.WithWait(5*time.Second)),
 		grpclock.WithReplay(24*time.Hour), grpclock.WithMaxReplay(0)) // no response is stored
 
 	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
@@ -453,6 +455,7 @@ func ExampleWithFingerprint() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("payload.body"), grpclock.WithLocker(locks),
+		grpclock.WithAcquire(core.WithWait(5*time.Second)),
 		grpclock.WithReplay(24*time.Hour), grpclock.WithFingerprint(grpclock.Field("response_size")))
 	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
 	defer stop()
@@ -478,6 +481,7 @@ func ExampleWithoutFingerprint() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("payload.body"), grpclock.WithLocker(locks),
+		grpclock.WithAcquire(core.WithWait(5*time.Second)),
 		grpclock.WithReplay(24*time.Hour), grpclock.WithoutFingerprint())
 	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
 	defer stop()

@@ -83,6 +83,7 @@ func tokenFor(t *testing.T, lease *core.Lease, secret []byte, method string) (to
 
 // A service that holds order 42 calls another that locks order 42.
 func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
+	redis := redistest.Start(t)
 	for name, c := range map[string]struct {
 		caller, callee []byte
 		shared         bool
@@ -94,7 +95,7 @@ func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
 		"different secrets":         {secret, otherSecret, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			backend := core.Redis(redistest.Start(t).Client())
+			backend := core.Redis(redis.Client())
 			observer := newEngine(t, backend)
 			var fence atomic.Int64 // the caller's
 			checkSharedLock := func(ctx context.Context) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -43,7 +44,7 @@ func callInBackground(call func() error) <-chan error {
 	return done
 }
 
-// wantFree fails unless key is free within 5 s.
+// wantFree fails unless key is free within waitTimeout.
 func wantFree(t testing.TB, locks *core.Locks, key string) {
 	t.Helper()
 	eventually(t, key+" is free", func() bool {
@@ -242,25 +243,21 @@ func TestUnary_IgnoresOwnerWithoutSecret(t *testing.T) {
 }
 
 func TestUnary_DeadlineWhileWaiting(t *testing.T) {
-	locks := locktest.New(t)
-	lease, err := locks.Acquire(context.Background(), "order.id:42")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lease.Release(context.Background())
-	var seen error
-	withDeadline := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, h grpc.UnaryHandler) (resp any, err error) {
-		ctx, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+	synctest.Test(t, func(t *testing.T) {
+		locks := locktest.New(t)
+		holdKey(t, locks, "order.id:42")
+		intercept := grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(core.Forever)))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		resp, seen = h(ctx, req)
-		return resp, seen
-	}
-	s := startServer(t, handlers{}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(withDeadline,
-		grpclock.UnaryServerInterceptor(byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(core.Forever))))})
-	wantStatus(t, s.call(context.Background(), methodPay, order("42")), codes.DeadlineExceeded, grpclock.ReasonWaitEnded)
-	if !errors.Is(seen, core.ErrNotAcquired) || !errors.Is(seen, context.DeadlineExceeded) {
-		t.Fatalf("%v must match ErrNotAcquired and DeadlineExceeded", seen)
-	}
+		_, err := intercept(ctx, payRequest(t, shopProto, order("42")), &grpc.UnaryServerInfo{FullMethod: methodPay},
+			func(context.Context, any) (any, error) { return nil, errors.New("the handler ran") })
+
+		wantStatus(t, err, codes.DeadlineExceeded, grpclock.ReasonWaitEnded)
+		if !errors.Is(err, core.ErrNotAcquired) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Fatalf("%v must match ErrNotAcquired and DeadlineExceeded", err)
+		}
+	})
 }
 
 func TestNamed_SharesLockAcrossMethods(t *testing.T) {
@@ -357,7 +354,7 @@ func TestWithReplay_Status(t *testing.T) {
 	runs := 0
 	declined := status.Error(codes.FailedPrecondition, "declined")
 	s := startShop(t, handlers{unary: func(context.Context, *dynamicpb.Message) error { runs++; return declined }}, byOrder,
-		grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour),
+		grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), waitForLock,
 		grpclock.WithSuccess(func(_ context.Context, _ any, err error) bool {
 			return err == nil || status.Code(err) == codes.FailedPrecondition
 		}))
@@ -381,14 +378,13 @@ func TestWithReplay_ClientDisconnects(t *testing.T) {
 		if runs++; runs > 1 {
 			return nil
 		}
-		err := grpc.SetSendCompressor(ctx, "identity") // needs grpc-go's own transport
 		hangUp()
 		<-call.Done()
 		location := metadata.Pairs("location", "/orders/42")
 		for end := time.Now().Add(5 * time.Second); grpc.SetHeader(call, location) == nil && time.Now().Before(end); {
 			time.Sleep(time.Millisecond) // the transport ends a moment later
 		}
-		err = errors.Join(err, grpc.SetHeader(ctx, location), grpc.SendHeader(ctx, location), grpc.SetTrailer(ctx, location))
+		err := errors.Join(grpc.SetHeader(ctx, location), grpc.SendHeader(ctx, location), grpc.SetTrailer(ctx, location))
 		handlerErr <- err
 		return err
 	}}, []grpc.ServerOption{grpc.ChainUnaryInterceptor(outer,

@@ -238,7 +238,8 @@ func ExampleWithCooldown() {
 
 func ExampleWithReplay() {
 	key := connectlock.Header("Idempotency-Key")
-	service := serveLocked(key, connectlock.WithReplay(24*time.Hour))
+	service := serveLocked(key, connectlock.WithReplay(24*time.Hour),
+		connectlock.WithAcquire(core.WithWait(5*time.Second))) // a retry waits for the first call
 	defer service.Close()
 
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
@@ -254,7 +255,7 @@ func ExampleWithReplay() {
 func ExampleWithMaxReplay() {
 	key := connectlock.Header("Idempotency-Key")
 	service := serveLocked(key,
-		connectlock.WithReplay(24*time.Hour),
+		connectlock.WithReplay(24*time.Hour), connectlock.WithAcquire(core.WithWait(5*time.Second)),
 		connectlock.WithMaxReplay(0))
 	defer service.Close()
 
@@ -269,7 +270,7 @@ func ExampleWithMaxReplay() {
 func ExampleWithFingerprint() {
 	key := connectlock.Header("Idempotency-Key")
 	service := serveLocked(key,
-		connectlock.WithReplay(24*time.Hour),
+		connectlock.WithReplay(24*time.Hour), connectlock.WithAcquire(core.WithWait(5*time.Second)),
 		connectlock.WithFingerprint(connectlock.Header("Amount")))
 	defer service.Close()
 
@@ -285,7 +286,7 @@ func ExampleWithFingerprint() {
 func ExampleWithoutFingerprint() {
 	key := connectlock.Header("Idempotency-Key")
 	service := serveLocked(key,
-		connectlock.WithReplay(24*time.Hour),
+		connectlock.WithReplay(24*time.Hour), connectlock.WithAcquire(core.WithWait(5*time.Second)),
 		connectlock.WithoutFingerprint())
 	defer service.Close()
 

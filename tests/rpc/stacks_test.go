@@ -177,7 +177,7 @@ func (s *scenario) callFirst(ctx context.Context, call func(context.Context)) {
 	}
 
 	// On a loaded machine a call may time out before it reaches the handler.
-	for timeout := 400 * time.Millisecond; s.runs.Load() == 0 && timeout < waitTimeout; timeout *= 2 {
+	for timeout := 100 * time.Millisecond; s.runs.Load() == 0 && timeout < waitTimeout; timeout *= 2 {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		call(ctx)
 		cancel()
