@@ -138,19 +138,19 @@ func TestLogger_BlocksWhileRenewalsAreDue(t *testing.T) {
 	})
 }
 
-// reporting is a Backend whose events a test sends itself.
-type reporting struct {
+// reporterBackend is a Backend whose events a test sends itself.
+type reporterBackend struct {
 	core.Backend
 	notify func(event any)
 }
 
-func (b *reporting) Report(notify func(event any)) { b.notify = notify }
+func (b *reporterBackend) Report(notify func(event any)) { b.notify = notify }
 
 func TestBreakerTracer_BlocksWhileALossIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		unblock := make(chan struct{})
 		defer close(unblock)
-		backend := &reporting{Backend: core.Local()}
+		backend := &reporterBackend{Backend: core.Local()}
 		locks := newLocks(t, backend, core.WithTracer(hookTracer(func(method string) {
 			if method == "Breaker" || method == "HoldEnd" {
 				<-unblock
@@ -172,7 +172,7 @@ func TestBackend_Panics(t *testing.T) {
 		t.Run(method, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var once sync.Once
-				locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+				locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 					if call == method {
 						once.Do(func() { panic("a bug in a hook") })
 					}

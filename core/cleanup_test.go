@@ -15,7 +15,7 @@ func TestRelease_RetriedSoonAfterALongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var down atomic.Bool
 		store := core.Local()
-		locks := newLocks(t, bent{store, func(string, driver.Hold) error {
+		locks := newLocks(t, hookedBackend{store, func(string, driver.Hold) error {
 			if down.Load() {
 				return core.ErrUnavailable
 			}

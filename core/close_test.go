@@ -15,10 +15,10 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// slow is a Backend whose releases take a while.
-type slow struct{ core.Backend }
+// slowReleaseBackend is a Backend whose releases take a while.
+type slowReleaseBackend struct{ core.Backend }
 
-func (s slow) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (s slowReleaseBackend) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	time.Sleep(50 * time.Millisecond)
 	return s.Backend.Release(ctx, h, after)
 }
@@ -27,7 +27,7 @@ func (s slow) Release(ctx context.Context, h driver.Hold, after driver.After) (b
 func TestClose_WaitsForReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
-		locks, err := core.New(slow{store})
+		locks, err := core.New(slowReleaseBackend{store})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestClose_WaitsForReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		released := lease.Context().Done()
-		go lease.Complete(context.Background(), []byte("answer"), time.Hour)
+		go lease.Complete(context.Background(), []byte("result"), time.Hour)
 		<-released
 		if err := locks.Close(t.Context()); err != nil {
 			t.Error(err)
@@ -46,7 +46,7 @@ func TestClose_WaitsForReleases(t *testing.T) {
 			t.Fatal(err)
 		}
 		var done *core.NotAcquiredError
-		if _, err := other.Acquire(t.Context(), "k"); !errors.As(err, &done) || string(done.Result) != "answer" {
+		if _, err := other.Acquire(t.Context(), "k"); !errors.As(err, &done) || string(done.Result) != "result" {
 			t.Errorf("after Close the key is %v", err)
 		}
 	})
@@ -55,26 +55,26 @@ func TestClose_WaitsForReleases(t *testing.T) {
 // A caller has abandoned its attempt. After Close, nothing would be left to roll it back.
 func TestClose_RollsBackAbandonedAttempts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var ended atomic.Int32
-		asked := make(chan struct{}, 1)
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		var releases atomic.Int32
+		attempted := make(chan struct{}, 1)
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if call == "acquire" {
-				asked <- struct{}{}
+				attempted <- struct{}{}
 				time.Sleep(50 * time.Millisecond)
 			} else {
-				ended.Add(1)
+				releases.Add(1)
 			}
 			return nil
 		}})
 		ctx, leave := context.WithCancel(context.Background())
 		go func() {
-			<-asked
+			<-attempted
 			leave()
 		}()
 		_, err := locks.Acquire(ctx, "order:42")
 		wantErr(t, err, context.Canceled)
 		must(t, locks.Close(context.Background()))
-		if calls := ended.Load(); calls != 1 {
+		if calls := releases.Load(); calls != 1 {
 			t.Errorf("after Close %d releases have been sent, want 1", calls)
 		}
 	})
@@ -84,14 +84,14 @@ func TestClose_FailsAnAttemptingWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		defer acquire(t, newLocks(t, store), "order:42").Release(context.Background())
-		asked := make(chan struct{}, 1)
-		locks := newLocks(t, bent{store, func(call string, _ driver.Hold) error {
-			asked <- struct{}{}
+		attempted := make(chan struct{}, 1)
+		locks := newLocks(t, hookedBackend{store, func(call string, _ driver.Hold) error {
+			attempted <- struct{}{}
 			time.Sleep(50 * time.Millisecond)
 			return nil
 		}})
 		go func() {
-			<-asked
+			<-attempted
 			_ = locks.Close(context.Background())
 		}()
 		_, err := locks.Acquire(t.Context(), "order:42", core.WithWait(time.Minute))
@@ -101,7 +101,7 @@ func TestClose_FailsAnAttemptingWaiter(t *testing.T) {
 
 func TestClose_Concurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, slow{core.Local()})
+		locks := newLocks(t, slowReleaseBackend{core.Local()})
 		lease := acquire(t, locks, "order:42")
 		go lease.Release(context.Background())
 		synctest.Wait()
@@ -120,7 +120,7 @@ func TestClose_Concurrent(t *testing.T) {
 // Close returns at its deadline, plus 2 s for freeing the remaining locks.
 func TestClose_WhileTheBackendHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if call == "acquire" {
 				return nil
 			}
@@ -128,7 +128,7 @@ func TestClose_WhileTheBackendHangs(t *testing.T) {
 			return core.ErrUnavailable
 		}})
 		done, _ := acquire(t, locks, "done"), acquire(t, locks, "held")
-		go done.Complete(context.Background(), []byte("answer"), time.Hour)
+		go done.Complete(context.Background(), []byte("result"), time.Hour)
 		time.Sleep(500 * time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -140,13 +140,13 @@ func TestClose_WhileTheBackendHangs(t *testing.T) {
 	})
 }
 
-// watched is a Backend that is slow to stop a watch, and records whether it was closed before that.
-type watched struct {
+// slowUnwatchBackend is a Backend that is slow to stop a watch, and records whether it was closed before that.
+type slowUnwatchBackend struct {
 	core.Backend
 	stopped, early atomic.Bool
 }
 
-func (w *watched) Watch(key driver.Key, wake func(string)) (stop func()) {
+func (w *slowUnwatchBackend) Watch(key driver.Key, wake func(string)) (stop func()) {
 	end := w.Backend.Watch(key, wake)
 	return func() {
 		time.Sleep(50 * time.Millisecond)
@@ -155,7 +155,7 @@ func (w *watched) Watch(key driver.Key, wake func(string)) (stop func()) {
 	}
 }
 
-func (w *watched) Close() error {
+func (w *slowUnwatchBackend) Close() error {
 	w.early.Store(!w.stopped.Load())
 	return w.Backend.Close()
 }
@@ -163,7 +163,7 @@ func (w *watched) Close() error {
 // A backend that is closed while it has a watch would keep using a client that is closed next.
 func TestClose_StopsWatchesFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := &watched{Backend: core.Local()}
+		store := &slowUnwatchBackend{Backend: core.Local()}
 		other, err := core.New(store.Backend)
 		if err != nil {
 			t.Fatal(err)
@@ -248,19 +248,19 @@ func TestClose_DoesNotWaitForAnAbandonedExpiredLease(t *testing.T) {
 	})
 }
 
-// subscribing is a Backend that counts its subscribers.
-type subscribing struct {
+// subscriberBackend is a Backend that counts its subscribers.
+type subscriberBackend struct {
 	core.Backend
 	subscribers int
 }
 
-func (b *subscribing) Subscribe(func(event any)) (cancel func()) {
+func (b *subscriberBackend) Subscribe(func(event any)) (cancel func()) {
 	b.subscribers++
 	return func() { b.subscribers-- }
 }
 
 func TestClose_Unsubscribes(t *testing.T) {
-	backend := &subscribing{Backend: core.Local()}
+	backend := &subscriberBackend{Backend: core.Local()}
 	locks := newLocks(t, backend)
 	newLocks(t, backend)
 	must(t, locks.Close(t.Context()))
@@ -272,7 +272,7 @@ func TestClose_Unsubscribes(t *testing.T) {
 
 // Neither the backend's reference nor the timer of a released lease keeps the engine alive.
 func TestClose_FreesTheEngine(t *testing.T) {
-	backend := &reporting{Backend: core.Local()}
+	backend := &reporterBackend{Backend: core.Local()}
 	locks, err := core.New(backend, core.WithTTL(time.Hour))
 	must(t, err)
 	release(t, acquire(t, locks, "k"))

@@ -1,7 +1,7 @@
 package core_test
 
 import (
-	"fmt"
+	"log"
 
 	"github.com/redis/go-redis/v9"
 
@@ -11,13 +11,11 @@ import (
 // The option is still accepted, but it has no effect.
 func ExampleWithDurableNodes() {
 	var nodes []redis.UniversalClient
-	for _, addr := range []string{"localhost:7001", "localhost:7002", "localhost:7003"} {
-		client := redis.NewClient(&redis.Options{Addr: addr})
-		defer client.Close()
-		nodes = append(nodes, client)
+	for _, addr := range []string{"lock-a:6379", "lock-b:6379", "lock-c:6379"} {
+		nodes = append(nodes, redis.NewClient(&redis.Options{Addr: addr}))
 	}
 
-	backend := core.RedLock(nodes, core.WithDurableNodes())
-	fmt.Println(backend.Name(), "quarantines a restarted node for", core.DefaultMaxTTL)
-	// Output: redlock quarantines a restarted node for 1m0s
+	if _, err := core.New(core.RedLock(nodes, core.WithDurableNodes())); err != nil {
+		log.Fatal(err)
+	}
 }

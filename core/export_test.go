@@ -28,12 +28,12 @@ func export(t testing.TB, lease *core.Lease) string {
 	return token
 }
 
-// called returns the context of an incoming call that carries token.
-func called(t testing.TB, token string) context.Context {
+// contextWithToken returns the context of an incoming call that carries token.
+func contextWithToken(t testing.TB, token string) context.Context {
 	return core.ContextWithOwner(t.Context(), secret, token)
 }
 
-func free(t testing.TB, l core.Locker, key string) bool {
+func isFree(t testing.TB, l core.Locker, key string) bool {
 	t.Helper()
 	lease, err := l.Acquire(context.Background(), key)
 	if err == nil {
@@ -45,11 +45,11 @@ func free(t testing.TB, l core.Locker, key string) bool {
 }
 
 func TestExport_JoinsAcrossProcesses(t *testing.T) {
-	oneStore(t, func(t *testing.T, b core.Backend) {
-		caller, callee, third, stranger := newLocks(t, b), newLocks(t, b), newLocks(t, b), newLocks(t, b)
+	onLocalAndRedis(t, func(t *testing.T, b core.Backend) {
+		caller, callee, third, contender := newLocks(t, b), newLocks(t, b), newLocks(t, b), newLocks(t, b)
 		for name, first := range map[string]string{"the inner first": "inner", "the outer first": "outer"} {
 			outer := acquire(t, caller, "order:42")
-			ctx := called(t, export(t, outer))
+			ctx := contextWithToken(t, export(t, outer))
 			began := time.Now()
 			inner, err := callee.Acquire(ctx, "order:42", core.WithWait(10*time.Second))
 			if err != nil {
@@ -67,17 +67,17 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 				if len(tokens) != 1 {
 					t.Fatalf("%s: %d tokens", name, len(tokens))
 				}
-				innermost, err := third.Acquire(called(t, tokens[0]), "order:42")
+				innermost, err := third.Acquire(contextWithToken(t, tokens[0]), "order:42")
 				if err != nil || innermost.Fence() != outer.Fence() {
 					t.Fatalf("%s: the third: %v", name, err)
 				}
-				info, err := stranger.Inspect(t.Context(), "order:42")
+				info, err := contender.Inspect(t.Context(), "order:42")
 				if err != nil || len(info.Holders) != 3 {
 					t.Errorf("%s: inspect: %+v, %v", name, info, err)
 				}
 				release(t, innermost)
 			}
-			if free(t, stranger, "order:42") || free(t, callee, "order:42") {
+			if isFree(t, contender, "order:42") || isFree(t, callee, "order:42") {
 				t.Errorf("%s: free while two hold it", name)
 			}
 			leases := []*core.Lease{inner, outer}
@@ -85,7 +85,7 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 				leases = []*core.Lease{outer, inner}
 			}
 			release(t, leases[0])
-			if free(t, stranger, "order:42") {
+			if isFree(t, contender, "order:42") {
 				t.Errorf("%s: free while one holds it", name)
 			}
 			waiting := make(chan *core.Lease)
@@ -106,7 +106,7 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 			if _, err := callee.Acquire(ctx, "order:42"); !errors.Is(err, core.ErrLost) {
 				t.Errorf("%s: under a hold that has ended: %v", name, err)
 			}
-			if !free(t, stranger, "order:42") {
+			if !isFree(t, contender, "order:42") {
 				t.Errorf("%s: held by nobody, and not free", name)
 			}
 		}
@@ -114,39 +114,39 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 }
 
 func TestExport_SurvivorKeepsTheKey(t *testing.T) {
-	oneStore(t, func(t *testing.T, b core.Backend) {
-		caller, callee, stranger := newLocks(t, b), newLocks(t, b), newLocks(t, b)
+	onLocalAndRedis(t, func(t *testing.T, b core.Backend) {
+		caller, callee, contender := newLocks(t, b), newLocks(t, b), newLocks(t, b)
 		// The caller dies; the callee renews, and goes on.
 		outer := acquire(t, caller, "k", core.WithTTL(200*time.Millisecond), core.WithoutRenewal())
-		inner, err := callee.Acquire(called(t, export(t, outer)), "k", core.WithTTL(time.Second))
+		inner, err := callee.Acquire(contextWithToken(t, export(t, outer)), "k", core.WithTTL(time.Second))
 		if err != nil {
 			t.Fatal(err)
 		}
 		<-outer.Context().Done()
 		wantErr(t, outer.Release(t.Context()), core.ErrLost)
 		for end := time.Now().Add(1500 * time.Millisecond); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-			if free(t, stranger, "k") || inner.Context().Err() != nil {
+			if isFree(t, contender, "k") || inner.Context().Err() != nil {
 				t.Fatal("lost while the callee renews it")
 			}
 		}
 		release(t, inner)
-		if !free(t, stranger, "k") {
+		if !isFree(t, contender, "k") {
 			t.Error("not free with the last")
 		}
 		// The callee dies; it delays the key by its own TTL at most.
 		outer = acquire(t, caller, "k")
-		dead, err := callee.Acquire(called(t, export(t, outer)), "k", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
+		dead, err := callee.Acquire(contextWithToken(t, export(t, outer)), "k", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
 		if err != nil {
 			t.Fatal(err)
 		}
 		<-dead.Context().Done()
 		release(t, outer)
-		eventually(t, time.Second, "free after a dead callee", func() bool { return free(t, stranger, "k") })
+		eventually(t, time.Second, "free after a dead callee", func() bool { return isFree(t, contender, "k") })
 	})
 }
 
 func TestExport_LockModes(t *testing.T) {
-	oneStore(t, func(t *testing.T, b core.Backend) {
+	onLocalAndRedis(t, func(t *testing.T, b core.Backend) {
 		caller, callee, writer := newLocks(t, b), newLocks(t, b), newLocks(t, b)
 		// A reader calls another while a writer waits. The second reader must not wait for the writer.
 		reader := acquire(t, caller, "k", core.WithShared())
@@ -162,7 +162,7 @@ func TestExport_LockModes(t *testing.T) {
 			info, err := caller.Inspect(t.Context(), "k")
 			return err == nil && info.Waiters == 1
 		})
-		ctx := called(t, export(t, reader))
+		ctx := contextWithToken(t, export(t, reader))
 		inner, err := callee.Acquire(ctx, "k", core.WithShared())
 		if err != nil || inner.Fence() != reader.Fence() {
 			t.Fatalf("a reader for a reader: %v", err)
@@ -173,12 +173,12 @@ func TestExport_LockModes(t *testing.T) {
 		release(t, reader)
 		release(t, inner)
 		lease := <-got
-		inner, err = callee.Acquire(called(t, export(t, lease)), "k", core.WithShared())
+		inner, err = callee.Acquire(contextWithToken(t, export(t, lease)), "k", core.WithShared())
 		if err != nil {
 			t.Fatalf("a reader for a writer: %v", err)
 		}
 		release(t, lease)
-		if free(t, caller, "k") {
+		if isFree(t, caller, "k") {
 			t.Error("free while the callee holds it")
 		}
 		release(t, inner)
@@ -226,7 +226,7 @@ func TestToken_ForgeriesAreIgnored(t *testing.T) {
 		}
 	}
 	for name, forged := range forgeries {
-		refused(name, called(t, forged))
+		refused(name, contextWithToken(t, forged))
 	}
 	refused("another secret", core.ContextWithOwner(t.Context(), []byte("another secret of length"), token))
 	refused("no secret", core.ContextWithOwner(t.Context(), nil, token))
@@ -238,9 +238,9 @@ func TestToken_ForgeriesAreIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	time.Sleep(2 * time.Millisecond)
-	refused("expired", called(t, short))
+	refused("expired", contextWithToken(t, short))
 	other := acquire(t, callee, "other")
-	refused("for another key", called(t, export(t, other)))
+	refused("for another key", contextWithToken(t, export(t, other)))
 	got := core.OwnerTokens()
 	if got.Expired != before.Expired+1 || got.Foreign != before.Foreign+1 {
 		t.Errorf("counts %+v after %+v", got, before)
@@ -290,11 +290,11 @@ func TestToken_ExpiresWithTheLease(t *testing.T) {
 		token := core.ExportOwners(lease.Context(), secret, time.Hour)[0]
 		expired := func() bool {
 			before := core.OwnerTokens().Expired
-			called(t, token)
+			contextWithToken(t, token)
 			return core.OwnerTokens().Expired > before
 		}
 		time.Sleep(left + 4900*time.Millisecond)
-		ctx := called(t, token)
+		ctx := contextWithToken(t, token)
 		if expired() {
 			t.Error("a clock that is 4.9 s ahead finds it expired")
 		}
@@ -307,7 +307,7 @@ func TestToken_ExpiresWithTheLease(t *testing.T) {
 			t.Fatalf("in a call that came in time: %v", err)
 		}
 		release(t, inner)
-		next := called(t, core.ExportOwners(ctx, secret, time.Hour)[0])
+		next := contextWithToken(t, core.ExportOwners(ctx, secret, time.Hour)[0])
 		if inner, err = callee.Acquire(next, "k"); err != nil {
 			t.Fatalf("in a call that it makes: %v", err)
 		}
@@ -319,10 +319,10 @@ func TestToken_ForwardedHasItsOwnExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lease := acquire(t, newLocks(t, core.Local()), "k", core.WithTTL(time.Hour))
 		defer lease.Release(t.Context())
-		ctx := called(t, export(t, lease))
+		ctx := contextWithToken(t, export(t, lease))
 		token := core.ExportOwners(ctx, secret, time.Second)[0]
 		time.Sleep(2 * time.Second)
-		if called(t, token) != t.Context() {
+		if contextWithToken(t, token) != t.Context() {
 			t.Error("it is good for longer")
 		}
 	})
@@ -356,22 +356,22 @@ func FuzzOwnerToken(f *testing.F) {
 // The backend has lost a hold. Leases that joined it end before the next holder in their process
 // starts, and a holder ends before a lease that joins the next hold starts.
 func TestExport_LossCancelsBeforeTheNextHolder(t *testing.T) {
-	oneStore(t, func(t *testing.T, b core.Backend) {
+	onLocalAndRedis(t, func(t *testing.T, b core.Backend) {
 		caller, callee := newLocks(t, b), newLocks(t, b)
-		takePart := func() (outer, part *core.Lease) {
+		join := func() (outer, joined *core.Lease) {
 			outer = acquire(t, caller, "order:42")
-			part, err := callee.Acquire(called(t, export(t, outer)), "order:42")
+			joined, err := callee.Acquire(contextWithToken(t, export(t, outer)), "order:42")
 			must(t, err)
-			return outer, part
+			return outer, joined
 		}
-		_, part := takePart()
+		_, joined := join()
 		must(t, caller.ForceRelease(t.Context(), "order:42"))
 		next := acquire(t, callee, "order:42")
-		wantErr(t, context.Cause(part.Context()), core.ErrLost)
+		wantErr(t, context.Cause(joined.Context()), core.ErrLost)
 		must(t, caller.ForceRelease(t.Context(), "order:42"))
-		outer, part := takePart()
+		outer, joined := join()
 		wantErr(t, context.Cause(next.Context()), core.ErrLost)
-		release(t, part)
+		release(t, joined)
 		release(t, outer)
 	})
 }

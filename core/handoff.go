@@ -11,7 +11,8 @@ const handOffWindow = 3 * time.Millisecond
 func (h *hold) tryHandOffLocked() bool {
 	ks, locks := h.key, h.key.locks
 	next := ks.queue.first()
-	if next == nil || next.state != parked || locks.state != engineOpen || !h.canPassTo(next) {
+	hasSleepingWaiter := next != nil && next.state == parked
+	if !hasSleepingWaiter || locks.state != engineOpen || !h.canPassTo(next) {
 		return false
 	}
 
@@ -50,7 +51,8 @@ func (h *hold) tryHandOffLocked() bool {
 
 // canPassTo reports whether the hold is exactly what next would have requested from the backend.
 func (h *hold) canPassTo(next *waiter) bool {
-	if h.Kind != Exclusive || h.Fair || h.pinned || h.after != nil {
+	isPlainMutex := h.Kind == Exclusive && !h.Fair
+	if !isPlainMutex || h.pinned || h.after != nil {
 		return false
 	}
 

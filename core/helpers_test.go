@@ -64,28 +64,28 @@ func eventually(t testing.TB, limit time.Duration, what string, ok func() bool) 
 	}
 }
 
-// bent is a Backend with a hook. bend runs before each call, and its error replaces the call.
-type bent struct {
+// hookedBackend is a Backend with a hook. If before returns an error, the call fails with it.
+type hookedBackend struct {
 	core.Backend
-	bend func(call string, h driver.Hold) error
+	before func(call string, h driver.Hold) error
 }
 
-func (b bent) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	if err := b.bend("acquire", h); err != nil {
+func (b hookedBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	if err := b.before("acquire", h); err != nil {
 		return driver.Grant{}, err
 	}
 	return b.Backend.Acquire(ctx, h)
 }
 
-func (b bent) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	if err := b.bend("extend", h); err != nil {
+func (b hookedBackend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	if err := b.before("extend", h); err != nil {
 		return driver.Grant{}, err
 	}
 	return b.Backend.Extend(ctx, h)
 }
 
-func (b bent) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
-	if err := b.bend("release", h); err != nil {
+func (b hookedBackend) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+	if err := b.before("release", h); err != nil {
 		return false, err
 	}
 	return b.Backend.Release(ctx, h, after)
@@ -98,9 +98,28 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// as returns a client for a Redis user that has only these ACL rules.
-func as(t *testing.T, s *redistest.Server, rules ...string) *redis.Client {
+// clientWithACL returns a client for a Redis user that has only these ACL rules.
+func clientWithACL(t *testing.T, s *redistest.Server, rules ...string) *redis.Client {
 	t.Helper()
 	s.SetUser("user", append([]string{"reset", "on", ">pass"}, rules...)...)
 	return s.NewClient(func(o *redis.Options) { o.Username, o.Password = "user", "pass" })
+}
+
+// localWithLatency returns a Local backend whose calls take d.
+func localWithLatency(d time.Duration) hookedBackend {
+	return withLatency(core.Local(), d)
+}
+
+// withLatency delays each call of b by d.
+func withLatency(b core.Backend, d time.Duration) hookedBackend {
+	return hookedBackend{b, func(string, driver.Hold) error {
+		time.Sleep(d)
+		return nil
+	}}
+}
+
+// onLocalAndRedis runs test on Local and on a single Redis server.
+func onLocalAndRedis(t *testing.T, test func(t *testing.T, b core.Backend)) {
+	t.Run("local", func(t *testing.T) { test(t, core.Local()) })
+	t.Run("redis", func(t *testing.T) { test(t, core.Redis(redistest.Start(t).Client())) })
 }

@@ -14,17 +14,9 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// away returns a Local with a latency of d.
-func away(d time.Duration) bent {
-	return bent{core.Local(), func(string, driver.Hold) error {
-		time.Sleep(d)
-		return nil
-	}}
-}
-
 // Readers come and go constantly, so a release is always in flight. That does not block a waiter.
 func TestShared_WaiterEntersBesideBusyReaders(t *testing.T) {
-	locks := newLocks(t, away(time.Millisecond))
+	locks := newLocks(t, localWithLatency(time.Millisecond))
 	var readers sync.WaitGroup
 	defer readers.Wait()
 	ctx, stop := context.WithCancel(context.Background())
@@ -46,7 +38,7 @@ func TestShared_WaiterEntersBesideBusyReaders(t *testing.T) {
 // A thousand readers wait for a writer. Afterwards they do not take one round trip each.
 func TestShared_WaitersEnterInFewRoundTrips(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, away(time.Millisecond))
+		locks := newLocks(t, localWithLatency(time.Millisecond))
 		writer := acquire(t, locks, "order:42")
 		var readers sync.WaitGroup
 		for range 1000 {
@@ -66,7 +58,7 @@ func TestShared_WaitersEnterInFewRoundTrips(t *testing.T) {
 func TestWait_HangUnderABusyKeyIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var hangs atomic.Bool
-		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
 			time.Sleep(time.Millisecond)
 			if hangs.Load() {
 				time.Sleep(driver.TripLimit)
@@ -99,9 +91,9 @@ func TestWait_HangUnderABusyKeyIsUnavailable(t *testing.T) {
 
 func TestAcquire_DeadlineInAHangIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var back atomic.Bool
-		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
-			if back.Load() {
+		var recovered atomic.Bool
+		locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
+			if recovered.Load() {
 				return nil
 			}
 			time.Sleep(driver.TripLimit)
@@ -114,13 +106,13 @@ func TestAcquire_DeadlineInAHangIsUnavailable(t *testing.T) {
 				t.Errorf("wait %v: %v", wait, err)
 			}
 		}
-		back.Store(true)
+		recovered.Store(true)
 	})
 }
 
 func TestWait_IgnoresAPastOutage(t *testing.T) {
 	var calls atomic.Int32
-	locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+	locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 		if call == "acquire" && calls.Add(1) == 1 {
 			return core.ErrUnavailable
 		}
@@ -147,14 +139,14 @@ func TestLoss_EndsReentrantLeases(t *testing.T) {
 // The lease has expired and the backend is unavailable. Local callers get the result anyway.
 func TestComplete_AfterLossIsKnownLocally(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var full atomic.Bool
+		var down atomic.Bool
 		released := make(chan struct{}, 100)
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if call != "release" {
 				return nil
 			}
 			released <- struct{}{}
-			if full.Load() {
+			if down.Load() {
 				return core.ErrUnavailable
 			}
 			return nil
@@ -163,8 +155,8 @@ func TestComplete_AfterLossIsKnownLocally(t *testing.T) {
 		<-lease.Context().Done()
 		<-released
 		synctest.Wait()
-		full.Store(true)
-		defer full.Store(false)
+		down.Store(true)
+		defer down.Store(false)
 		wantErr(t, lease.Complete(context.Background(), []byte("paid"), time.Minute), core.ErrLost)
 		_, err := locks.Acquire(context.Background(), "order:42")
 		var done *core.NotAcquiredError
@@ -177,13 +169,13 @@ func TestComplete_AfterLossIsKnownLocally(t *testing.T) {
 // The backend extends the lease, but its reply arrives after the deadline.
 func TestExtend_LateReplyRevivesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		answer := make(chan struct{})
-		locks := newLocks(t, lateExtend{core.Local(), answer})
+		reply := make(chan struct{})
+		locks := newLocks(t, lateExtendBackend{core.Local(), reply})
 		lease := acquire(t, locks, "order:42", core.WithTTL(50*time.Millisecond), core.WithoutRenewal())
 		extended := make(chan error, 1)
 		go func() { extended <- lease.Extend(context.Background(), time.Minute) }()
 		<-lease.Context().Done()
-		close(answer)
+		close(reply)
 		wantErr(t, <-extended, core.ErrLost)
 		wantErr(t, context.Cause(lease.Context()), core.ErrLost)
 		wantErr(t, lease.Release(context.Background()), core.ErrLost)
@@ -191,14 +183,14 @@ func TestExtend_LateReplyRevivesNothing(t *testing.T) {
 	})
 }
 
-// lateExtend is a Backend that extends at once, but replies only when may is closed.
-type lateExtend struct {
+// lateExtendBackend is a Backend that extends at once, but replies only when reply is closed.
+type lateExtendBackend struct {
 	core.Backend
-	may <-chan struct{}
+	reply <-chan struct{}
 }
 
-func (b lateExtend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	defer func() { <-b.may }()
+func (b lateExtendBackend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	defer func() { <-b.reply }()
 	return b.Backend.Extend(ctx, h)
 }
 
@@ -231,10 +223,7 @@ func TestAcquire_FailsFastAmongAbandonedWaits(t *testing.T) {
 	store := core.Local()
 	held := acquire(t, newLocks(t, store), "order:42")
 	defer release(t, held)
-	locks := newLocks(t, bent{store, func(string, driver.Hold) error {
-		time.Sleep(2 * time.Millisecond)
-		return nil
-	}})
+	locks := newLocks(t, withLatency(store, 2*time.Millisecond))
 	var others sync.WaitGroup
 	defer others.Wait()
 	ctx, stop := context.WithCancel(context.Background())
@@ -262,9 +251,9 @@ func TestAcquire_FailsFastAmongAbandonedWaits(t *testing.T) {
 // With a slow backend, one caller's abandoned attempt must not make the key look busy to the next.
 func TestAcquire_AbandonedAttemptIsNoHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, away(50*time.Millisecond))
-		for _, patience := range []time.Duration{60, 80, 100, 120} {
-			for _, limit := range []time.Duration{40, patience} {
+		locks := newLocks(t, localWithLatency(50*time.Millisecond))
+		for _, timeout := range []time.Duration{60, 80, 100, 120} {
+			for _, limit := range []time.Duration{40, timeout} {
 				ctx, cancel := context.WithTimeout(t.Context(), limit*time.Millisecond)
 				lease, err := locks.Acquire(ctx, "order:42")
 				if errors.Is(err, core.ErrNotAcquired) {
@@ -299,21 +288,21 @@ func TestFingerprint_NoneQueuesWithoutACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
 		lease := acquire(t, newLocks(t, store), "order:42")
-		var asked atomic.Int32
-		locks := newLocks(t, bent{store, func(call string, _ driver.Hold) error {
+		var attempts atomic.Int32
+		locks := newLocks(t, hookedBackend{store, func(call string, _ driver.Hold) error {
 			if call == "acquire" {
-				asked.Add(1)
+				attempts.Add(1)
 			}
 			return nil
 		}}, core.WithWait(time.Minute))
 		go func() { release(t, acquire(t, locks, "order:42", core.WithFingerprint("three apples"))) }()
 		synctest.Wait()
-		asked.Store(0)
+		attempts.Store(0)
 		for range 10 {
 			go func() { release(t, acquire(t, locks, "order:42")) }()
 		}
 		synctest.Wait()
-		if n := asked.Load(); n != 0 {
+		if n := attempts.Load(); n != 0 {
 			t.Errorf("the backend was called %d times", n)
 		}
 		release(t, lease)
@@ -340,7 +329,7 @@ func TestFingerprint_MismatchGetsNoResult(t *testing.T) {
 func TestComplete_AfterLossDoesNotHideTheNewHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var down atomic.Bool
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if call == "release" && down.Load() {
 				return core.ErrUnavailable
 			}
@@ -363,25 +352,25 @@ func TestComplete_AfterLossDoesNotHideTheNewHolder(t *testing.T) {
 // Processes that ask again right after each release take turns.
 func TestRelease_YieldsToOtherProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store := away(time.Millisecond)
+		store := localWithLatency(time.Millisecond)
 		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 		defer cancel()
-		var had [4]int
+		var turns [4]int
 		var wg sync.WaitGroup
-		for i := range had {
+		for i := range turns {
 			locks := newLocks(t, store)
 			wg.Go(func() {
 				for ctx.Err() == nil {
 					lease := acquire(t, locks, "k", core.WithWait(core.Forever))
 					time.Sleep(10 * time.Millisecond)
 					release(t, lease)
-					had[i]++
+					turns[i]++
 				}
 			})
 		}
 		wg.Wait()
-		if least, most := slices.Min(had[:]), slices.Max(had[:]); most > least*10/9 {
-			t.Errorf("the processes held the key %v times", had)
+		if least, most := slices.Min(turns[:]), slices.Max(turns[:]); most > least*10/9 {
+			t.Errorf("the processes held the key %v times", turns)
 		}
 	})
 }
@@ -389,11 +378,11 @@ func TestRelease_YieldsToOtherProcesses(t *testing.T) {
 // Permits are returned faster than the backend replies. That must not cause constant retries.
 func TestLimit_MakesFewAttemptsPerPermit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var asked atomic.Int32
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		var attempts atomic.Int32
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			time.Sleep(2 * time.Millisecond)
 			if call == "acquire" {
-				asked.Add(1)
+				attempts.Add(1)
 			}
 			return nil
 		}})
@@ -407,7 +396,7 @@ func TestLimit_MakesFewAttemptsPerPermit(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if n := asked.Load(); n > 5*callers {
+		if n := attempts.Load(); n > 5*callers {
 			t.Errorf("%d attempts were made for %d permits", n, callers)
 		}
 	})

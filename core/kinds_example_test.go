@@ -102,8 +102,7 @@ func ExampleMultiLease_Context() {
 	// Output: true
 }
 
-// Every process of a service calls Lead at its start; one of them runs the jobs. examples/scheduler does it with three
-// processes, of which it kills one.
+// Every process of a service calls Lead at its start, and one of them runs the jobs.
 func ExampleLead() {
 	locks := newLocal()
 	ctx, stop := context.WithCancel(context.Background())
@@ -144,17 +143,17 @@ func ExampleContextWithOwner() {
 		return
 	}
 
-	called := core.ContextWithOwner(ctx, secret, token)
-	part, err := stock.Acquire(called, "order:42") // joins the hold instead of waiting for it
-	fmt.Println(err, part.Fence() == order.Fence())
+	incoming := core.ContextWithOwner(ctx, secret, token)
+	joined, err := stock.Acquire(incoming, "order:42") // joins the hold instead of waiting for it
+	fmt.Println(err, joined.Fence() == order.Fence())
 
 	order.Release(ctx)
 	_, err = shop.Acquire(ctx, "order:42")
-	fmt.Println("kept by the other:", errors.Is(err, core.ErrNotAcquired))
-	fmt.Println(part.Release(ctx))
+	fmt.Println("still held by the callee:", errors.Is(err, core.ErrNotAcquired))
+	fmt.Println(joined.Release(ctx))
 	// Output:
 	// <nil> true
-	// kept by the other: true
+	// still held by the callee: true
 	// <nil>
 }
 

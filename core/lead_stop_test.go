@@ -16,7 +16,7 @@ import (
 // deniedBetween returns a backend that denies every Acquire in a period that is counted from now.
 func deniedBetween(backend core.Backend, from, until time.Duration) core.Backend {
 	start := time.Now()
-	return bent{backend, func(call string, _ driver.Hold) error {
+	return hookedBackend{backend, func(call string, _ driver.Hold) error {
 		if elapsed := time.Since(start); call == "acquire" && elapsed >= from && elapsed < until {
 			return core.ErrDenied
 		}

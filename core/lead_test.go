@@ -140,7 +140,7 @@ func TestLead_LongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		recovery := time.Now().Add(20 * time.Minute)
 		var tries atomic.Int64
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if !time.Now().Before(recovery) {
 				return nil
 			}
@@ -251,7 +251,7 @@ func TestLead_LeaderIsKilled(t *testing.T) {
 		t.Fatal("led beside a living leader")
 	case <-time.After(2 * ttl):
 	}
-	asked := time.Now()
+	inspected := time.Now()
 	info, err := locks.Inspect(t.Context(), "job")
 	if err != nil || !info.Held {
 		t.Fatalf("inspect of a job that is led: %+v, %v", info, err)
@@ -266,7 +266,7 @@ func TestLead_LeaderIsKilled(t *testing.T) {
 	if took := over.Sub(at); took > ttl+3*time.Second {
 		t.Errorf("the standby took over after %v", took)
 	}
-	if early := asked.Add(info.Holders[0].Remaining).Sub(over); early > 5*time.Millisecond {
+	if early := inspected.Add(info.Holders[0].Remaining).Sub(over); early > 5*time.Millisecond {
 		t.Errorf("the standby took over %v before the other's lease was over", early)
 	}
 	if err := <-done; err != nil {

@@ -17,8 +17,8 @@ import (
 
 // The key is deleted, and the work ends before the next renewal. That is still a loss.
 func TestRelease_ReportsALoss(t *testing.T) {
-	store, j := core.Local(), &journal{}
-	locks := newLocks(t, store, core.WithTracer(j))
+	store, tracer := core.Local(), &recordingTracer{}
+	locks := newLocks(t, store, core.WithTracer(tracer))
 	lease := acquire(t, locks, "order:42")
 	if err := newLocks(t, store).ForceRelease(t.Context(), "order:42"); err != nil {
 		t.Fatal(err)
@@ -27,8 +27,8 @@ func TestRelease_ReportsALoss(t *testing.T) {
 	if lost := locks.Losses(); len(lost) != 1 || lost[0].Key != "order:42" || lost[0].Reason != "deleted" {
 		t.Errorf("the losses are %+v", lost)
 	}
-	if told := j.take(); !slices.Contains(told, "end order:42 true deleted mark of order:42") {
-		t.Errorf("the Tracer was told %q", told)
+	if events := tracer.take(); !slices.Contains(events, "end order:42 true deleted mark of order:42") {
+		t.Errorf("the Tracer got %q", events)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestLog_LossAfterMaxHold(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		synctest.Wait()
 		if text := log.String(); !strings.Contains(text, "reason=expired") || !strings.Contains(text, "WithMaxHold") {
-			t.Errorf("the loss is told as\n%s", text)
+			t.Errorf("the loss is logged as\n%s", text)
 		}
 		_ = locks.Close(t.Context())
 	})

@@ -15,12 +15,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// oneStore runs test on Local and on a single Redis server.
-func oneStore(t *testing.T, test func(t *testing.T, b core.Backend)) {
-	t.Run("local", func(t *testing.T) { test(t, core.Local()) })
-	t.Run("redis", func(t *testing.T) { test(t, core.Redis(redistest.Start(t).Client())) })
-}
-
 func acquireAll(t testing.TB, l core.Locker, keys []string, opts ...core.Option) *core.MultiLease {
 	t.Helper()
 	m, err := core.AcquireAll(context.Background(), l, keys, opts...)
@@ -31,7 +25,7 @@ func acquireAll(t testing.TB, l core.Locker, keys []string, opts ...core.Option)
 }
 
 func TestAcquireAll_AllOrNone(t *testing.T) {
-	oneStore(t, func(t *testing.T, b core.Backend) {
+	onLocalAndRedis(t, func(t *testing.T, b core.Backend) {
 		one, two := newLocks(t, b), newLocks(t, b)
 		m := acquireAll(t, one, []string{"c", "a", "b", "a"})
 		var keys []string
@@ -45,7 +39,7 @@ func TestAcquireAll_AllOrNone(t *testing.T) {
 			}
 			inner, err := one.Acquire(m.Context(), lease.Key())
 			if err != nil || inner.Fence() != lease.Fence() {
-				t.Fatalf("re-entry of %q: %v", lease.Key(), err)
+				t.Fatalf("reentrant acquire of %q: %v", lease.Key(), err)
 			}
 			release(t, inner)
 		}
@@ -94,14 +88,14 @@ func TestAcquireAll_AllOrNone(t *testing.T) {
 func TestAcquireAll_ReleaseContinuesAfterAnError(t *testing.T) {
 	s := redistest.Start(t)
 	admin := s.Client()
-	locks := newLocks(t, core.Redis(as(t, s, "+@all", "~*", "&*")))
+	locks := newLocks(t, core.Redis(clientWithACL(t, s, "+@all", "~*", "&*")))
 	m := acquireAll(t, locks, []string{"a", "b", "c"})
 	must(t, admin.Do(t.Context(), "ACL", "SETUSER", "user", "resetkeys", "~a", "~c", "~latchkit~*").Err())
 	err := m.Release(t.Context())
 	wantErr(t, err, core.ErrDenied)
 	var reply redis.Error
 	if !errors.As(err, &reply) || !strings.Contains(reply.Error(), "NOPERM") {
-		t.Errorf("the server's words are lost: %v", err)
+		t.Errorf("the error lacks the server's reply: %v", err)
 	}
 	for key, want := range map[string]int64{"a": 0, "b": 1, "c": 0} {
 		if n := admin.Exists(t.Context(), key).Val(); n != want {
@@ -181,7 +175,7 @@ func TestAcquireAll_MaxHoldEndsDuringTheWait(t *testing.T) {
 func TestAcquireAll_ExportsEveryKey(t *testing.T) {
 	m := acquireAll(t, newLocks(t, core.Local()), []string{"a", "b", "c"})
 	defer m.Release(t.Context())
-	if tokens := core.ExportOwners(m.Context(), []byte("a secret that both ends know"), time.Minute); len(tokens) != 3 {
+	if tokens := core.ExportOwners(m.Context(), secret, time.Minute); len(tokens) != 3 {
 		t.Errorf("%d tokens, want 3", len(tokens))
 	}
 }

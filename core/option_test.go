@@ -29,7 +29,7 @@ func TestOptions_OutOfRange(t *testing.T) {
 		"WithPrefix empty": {core.WithPrefix("{}a"), "{tag}"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+			locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 				t.Errorf("%s was sent", call)
 				return nil
 			}})
@@ -54,7 +54,7 @@ func TestLease_DurationsOutOfRange(t *testing.T) {
 	for _, d := range []time.Duration{-1, 24*time.Hour + 1, 1<<63 - 1} {
 		wantErr(t, lease.Extend(t.Context(), d), core.ErrInvalidOption)
 		wantErr(t, lease.ReleaseAfter(t.Context(), max(d, 31*d)), core.ErrInvalidOption)
-		_, err := lease.Export([]byte("a secret that both ends know"), d)
+		_, err := lease.Export(secret, d)
 		wantErr(t, err, core.ErrInvalidOption)
 	}
 	if !lease.Deadline().Equal(deadline) {

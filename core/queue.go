@@ -181,7 +181,10 @@ func (q *waitQueue) groupFor(w *waiter) *waiterGroup {
 func (q *waitQueue) oldestParked(matches func(*waiterGroup) bool) *waiter {
 	var oldest *waiter
 	for _, g := range q.groups() {
-		if len(g.parked) > 0 && matches(g) && (oldest == nil || g.parked[0].before(oldest)) {
+		if len(g.parked) == 0 || !matches(g) {
+			continue
+		}
+		if oldest == nil || g.parked[0].before(oldest) {
 			oldest = g.parked[0]
 		}
 	}

@@ -26,7 +26,6 @@ func completedState(t *testing.T, locks *core.Locks, key string, opts ...core.Op
 }
 
 func TestComplete_OnlyTheFirstLeaseDecides(t *testing.T) {
-	secret := []byte("a secret that both ends know")
 	for name, nest := range map[string]func(t *testing.T, outer *core.Lease, locks, remote *core.Locks) (*core.Lease, error){
 		"reentrant": func(_ *testing.T, outer *core.Lease, locks, _ *core.Locks) (*core.Lease, error) {
 			return locks.Acquire(outer.Context(), outer.Key())
@@ -38,7 +37,7 @@ func TestComplete_OnlyTheFirstLeaseDecides(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			oneStore(t, func(t *testing.T, b core.Backend) {
+			onLocalAndRedis(t, func(t *testing.T, b core.Backend) {
 				locks, remote := newLocks(t, b), newLocks(t, b)
 
 				// The inner work succeeds, and the outer work fails.
@@ -82,10 +81,10 @@ func TestOnce_NestedThenFails(t *testing.T) {
 	}
 }
 
-// dropsResults is a Backend whose server does not accept any result.
-type dropsResults struct{ core.Backend }
+// resultDroppingBackend is a Backend whose server does not accept any result.
+type resultDroppingBackend struct{ core.Backend }
 
-func (b dropsResults) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (b resultDroppingBackend) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	after.Result = nil
 	others, err := b.Backend.Release(ctx, h, after)
 	if err == nil {
@@ -100,7 +99,7 @@ func TestComplete_ResultDropped(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var log bytes.Buffer
 				var releases atomic.Int32
-				locks := newLocks(t, bent{dropsResults{core.Local()}, func(call string, _ driver.Hold) error {
+				locks := newLocks(t, hookedBackend{resultDroppingBackend{core.Local()}, func(call string, _ driver.Hold) error {
 					if call == "release" && releases.Add(1) == 1 && want == core.ErrUnavailable {
 						return want
 					}
@@ -124,8 +123,8 @@ func TestComplete_ResultDropped(t *testing.T) {
 
 func TestRelease_DeniedIsALossEverywhere(t *testing.T) {
 	var log bytes.Buffer
-	tracer := &journal{}
-	locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+	tracer := &recordingTracer{}
+	locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 		if call == "release" {
 			return core.ErrDenied
 		}

@@ -122,10 +122,11 @@ func (w *waiter) retryOrFailLocked(err error, mayBeStale bool) transition {
 		}
 	}
 
+	isHeld := busy != nil && !busy.Completed
 	switch {
 	case busy == nil && err != ErrClosed:
 		err = keyError("acquire", w.Key.Name, err)
-	case busy != nil && !busy.Completed && mayBeStale && w.mayRetryPastCleanups():
+	case isHeld && mayBeStale && w.mayRetryPastCleanups():
 		// The "holder" may be an abandoned attempt that is being rolled back. Reporting the key as
 		// busy would then be wrong, so try again once the cleanups have run.
 		w.cleanupsTried = ks.cleanupBarrierLocked()

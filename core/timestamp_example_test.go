@@ -30,13 +30,13 @@ func ExampleTimestamp() {
 		return
 	}
 	taken, _ := rdb.SetNX(ctx, "order:42", time.Now().Add(time.Minute).UnixMilli(), 0).Result()
-	fmt.Println("the old side gets what we hold:", taken)
+	fmt.Println("SETNX succeeds while the lease is held:", taken)
 	fmt.Println(lease.Release(ctx))
 
 	taken, _ = rdb.SetNX(ctx, "order:42", time.Now().Add(time.Minute).UnixMilli(), 0).Result()
-	fmt.Println("and what we have freed:", taken)
+	fmt.Println("SETNX succeeds after the release:", taken)
 	_, err = locks.Acquire(ctx, "order:42")
-	fmt.Println("we are excluded:", errors.Is(err, core.ErrNotAcquired))
+	fmt.Println("Acquire is refused after SETNX:", errors.Is(err, core.ErrNotAcquired))
 }
 
 // Waiting for a replica costs latency, and makes it unlikely that a failover loses the lock.
@@ -53,5 +53,5 @@ func ExampleWithReplicas() {
 	defer locks.Close(ctx)
 	_, err = locks.Acquire(ctx, "order:42", core.WithReplicas(1, 10*time.Millisecond))
 	fmt.Println("unavailable:", errors.Is(err, core.ErrUnavailable))
-	fmt.Println("nothing stays:", rdb.Exists(ctx, "order:42").Val() == 0)
+	fmt.Println("the key was removed:", rdb.Exists(ctx, "order:42").Val() == 0)
 }

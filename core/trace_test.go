@@ -11,11 +11,10 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/core/driver"
 )
 
-// journal is a Tracer that records its events.
-type journal struct {
+// recordingTracer is a Tracer that records its events.
+type recordingTracer struct {
 	mu      sync.Mutex
 	lines   []string
 	held    int
@@ -26,81 +25,81 @@ type journal struct {
 
 type tracedKey struct{}
 
-func (j *journal) add(format string, args ...any) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.lines = append(j.lines, fmt.Sprintf(format, args...))
+func (tracer *recordingTracer) add(format string, args ...any) {
+	tracer.mu.Lock()
+	defer tracer.mu.Unlock()
+	tracer.lines = append(tracer.lines, fmt.Sprintf(format, args...))
 }
 
-func (j *journal) take() []string {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	lines := j.lines
-	j.lines = nil
+func (tracer *recordingTracer) take() []string {
+	tracer.mu.Lock()
+	defer tracer.mu.Unlock()
+	lines := tracer.lines
+	tracer.lines = nil
 	return lines
 }
 
-func (j *journal) sort() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	slices.Sort(j.lines)
+func (tracer *recordingTracer) sort() {
+	tracer.mu.Lock()
+	defer tracer.mu.Unlock()
+	slices.Sort(tracer.lines)
 }
 
-func (j *journal) AcquireStart(ctx context.Context, e core.AcquireStart) context.Context {
-	j.add("acquire %s", e.Key)
+func (tracer *recordingTracer) AcquireStart(ctx context.Context, e core.AcquireStart) context.Context {
+	tracer.add("acquire %s", e.Key)
 	return context.WithValue(ctx, tracedKey{}, true)
 }
 
-func (j *journal) AcquireEnd(ctx context.Context, e core.AcquireEnd) any {
+func (tracer *recordingTracer) AcquireEnd(ctx context.Context, e core.AcquireEnd) any {
 	if ctx.Value(tracedKey{}) == nil {
-		j.add("foreign context")
+		tracer.add("foreign context")
 	}
-	j.mu.Lock()
-	j.last = e
-	j.mu.Unlock()
-	j.add("%s %s", e.Outcome, e.Key)
+	tracer.mu.Lock()
+	tracer.last = e
+	tracer.mu.Unlock()
+	tracer.add("%s %s", e.Outcome, e.Key)
 	return "mark of " + e.Key
 }
 
-func (j *journal) WaitStart(context.Context, string) { j.count(&j.waiting, 1) }
-func (j *journal) WaitEnd(context.Context, string)   { j.count(&j.waiting, -1) }
+func (tracer *recordingTracer) WaitStart(context.Context, string) { tracer.count(&tracer.waiting, 1) }
+func (tracer *recordingTracer) WaitEnd(context.Context, string)   { tracer.count(&tracer.waiting, -1) }
 
-func (j *journal) count(n *int, by int) {
-	j.mu.Lock()
-	defer j.mu.Unlock()
+func (tracer *recordingTracer) count(n *int, by int) {
+	tracer.mu.Lock()
+	defer tracer.mu.Unlock()
 	*n += by
-	j.lowest = min(j.lowest, j.held, j.waiting)
+	tracer.lowest = min(tracer.lowest, tracer.held, tracer.waiting)
 }
 
-func (j *journal) HoldStart(e core.HoldStart) {
-	j.count(&j.held, 1)
-	j.add("hold %s", e.Key)
+func (tracer *recordingTracer) HoldStart(e core.HoldStart) {
+	tracer.count(&tracer.held, 1)
+	tracer.add("hold %s", e.Key)
 }
 
-func (j *journal) HoldEnd(e core.HoldEnd) {
-	j.count(&j.held, -1)
-	j.add("end %s %v %s %v", e.Key, errors.Is(e.Cause, core.ErrLost), e.Reason, e.Mark)
+func (tracer *recordingTracer) HoldEnd(e core.HoldEnd) {
+	tracer.count(&tracer.held, -1)
+	tracer.add("end %s %v %s %v", e.Key, errors.Is(e.Cause, core.ErrLost), e.Reason, e.Mark)
 }
 
-func (j *journal) ReleaseStart(ctx context.Context, e core.ReleaseStart) context.Context {
-	j.add("release %s %v", e.Key, e.Mark)
+func (tracer *recordingTracer) ReleaseStart(ctx context.Context, e core.ReleaseStart) context.Context {
+	tracer.add("release %s %v", e.Key, e.Mark)
 	return ctx
 }
-func (j *journal) ReleaseEnd(_ context.Context, e core.ReleaseEnd) {
-	j.add("released %s %v", e.Key, e.HandOff)
+func (tracer *recordingTracer) ReleaseEnd(_ context.Context, e core.ReleaseEnd) {
+	tracer.add("released %s %v", e.Key, e.HandOff)
 }
-func (j *journal) Renewed(e core.Renewal) {
-	j.add("renewed %s %v %v", e.Key, e.Err == nil, e.Slack.Round(time.Second))
+func (tracer *recordingTracer) Renewed(e core.Renewal) {
+	tracer.add("renewed %s %v %v", e.Key, e.Err == nil, e.Slack.Round(time.Second))
 }
 
 func TestTracer_EventOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		locks := newLocks(t, core.Local(), core.WithTracer(j), core.WithTTL(3*time.Second))
+		tracer := &recordingTracer{}
+		locks := newLocks(t, core.Local(), core.WithTracer(tracer), core.WithTTL(3*time.Second))
 		check := func(what string, want ...string) {
 			t.Helper()
 			synctest.Wait()
-			if got := j.take(); !slices.Equal(got, want) {
+			if got := tracer.take(); !slices.Equal(got, want) {
 				t.Errorf("%s:\n got %q\nwant %q", what, got, want)
 			}
 		}
@@ -114,13 +113,13 @@ func TestTracer_EventOrder(t *testing.T) {
 			t.Fatal(err)
 		}
 		release(t, inner)
-		check("re-entry", "acquire k", "acquired k")
+		check("reentrant", "acquire k", "acquired k")
 		locks.Acquire(t.Context(), "k")
 		check("contended", "acquire k", "contended k")
 		locks.Acquire(t.Context(), "k", core.WithWait(100*time.Millisecond))
 		check("wait spent", "acquire k", "timeout k")
-		if j.last.InGate != 100*time.Millisecond || j.last.Waited != 100*time.Millisecond || j.last.Attempts != 0 {
-			t.Errorf("the wait was %+v", j.last)
+		if tracer.last.InGate != 100*time.Millisecond || tracer.last.Waited != 100*time.Millisecond || tracer.last.Attempts != 0 {
+			t.Errorf("the wait was %+v", tracer.last)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(50*time.Millisecond, cancel)
@@ -128,11 +127,11 @@ func TestTracer_EventOrder(t *testing.T) {
 		check("cancelled", "acquire k", "canceled k")
 		go func() { acquire(t, locks, "k", core.WithWait(core.Forever)) }()
 		synctest.Wait()
-		j.take()
+		tracer.take()
 		release(t, lease)
 		synctest.Wait()
-		j.sort() // two goroutines report these
-		check("the next in line", "acquired k", "end k false  mark of k", "hold k", "release k mark of k", "released k false")
+		tracer.sort() // two goroutines report these
+		check("the next waiter", "acquired k", "end k false  mark of k", "hold k", "release k mark of k", "released k false")
 		time.Sleep(time.Second)
 		check("renewal, two thirds of the TTL before the end", "renewed k true 2s")
 		locks.ForceRelease(t.Context(), "k")
@@ -144,17 +143,17 @@ func TestTracer_EventOrder(t *testing.T) {
 		check("lost", "acquire l", "hold l", "acquired l", "end l true expired mark of l",
 			"release l mark of l", "released l false")
 		done := acquire(t, locks, "done", core.WithFingerprint("this"))
-		if err := done.Complete(t.Context(), []byte("answer"), time.Minute); err != nil {
+		if err := done.Complete(t.Context(), []byte("result"), time.Minute); err != nil {
 			t.Error(err)
 		}
 		synctest.Wait()
-		j.take()
+		tracer.take()
 		locks.Acquire(t.Context(), "done", core.WithFingerprint("this"))
 		check("the same work again", "acquire done", "replayed done")
 		locks.Acquire(t.Context(), "done", core.WithFingerprint("other"))
 		check("other work, which does not get the result", "acquire done", "contended done")
-		if j.held != 0 || j.waiting != 0 || j.lowest < 0 {
-			t.Errorf("held %d, waiting %d, lowest %d; want 0 and never below", j.held, j.waiting, j.lowest)
+		if tracer.held != 0 || tracer.waiting != 0 || tracer.lowest < 0 {
+			t.Errorf("held %d, waiting %d, lowest %d; want 0 and never below", tracer.held, tracer.waiting, tracer.lowest)
 		}
 	})
 }
@@ -162,7 +161,7 @@ func TestTracer_EventOrder(t *testing.T) {
 // A Release that hands the lock off goes to the releaser's Tracer, not to the next holder's.
 func TestTracer_HandOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first, next := &journal{}, &journal{}
+		first, next := &recordingTracer{}, &recordingTracer{}
 		locks := newLocks(t, core.Local())
 		lease := acquire(t, locks, "k", core.WithTracer(first))
 		go func() { acquire(t, locks, "k", core.WithTracer(next), core.WithWait(core.Forever)) }()
@@ -181,8 +180,8 @@ func TestTracer_HandOff(t *testing.T) {
 
 // Panics, double releases and losses leave the count of holds at 0.
 func TestTracer_HoldsComeInPairs(t *testing.T) {
-	j := &journal{}
-	locks := newLocks(t, core.Local(), core.WithTracer(j), core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
+	tracer := &recordingTracer{}
+	locks := newLocks(t, core.Local(), core.WithTracer(tracer), core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
 	var wg sync.WaitGroup
 	for i := range 200 {
 		wg.Go(func() {
@@ -203,35 +202,35 @@ func TestTracer_HoldsComeInPairs(t *testing.T) {
 	}
 	wg.Wait()
 	eventually(t, time.Second, "nothing is held, and nobody waits", func() bool { // expiries are reported in the background
-		j.mu.Lock()
-		defer j.mu.Unlock()
-		return j.held == 0 && j.waiting == 0
+		tracer.mu.Lock()
+		defer tracer.mu.Unlock()
+		return tracer.held == 0 && tracer.waiting == 0
 	})
-	if j.lowest < 0 {
-		t.Errorf("the count went down to %d", j.lowest)
+	if tracer.lowest < 0 {
+		t.Errorf("the count went down to %d", tracer.lowest)
 	}
 }
 
-// slowEnd is a Tracer whose HoldEnd takes a second.
-type slowEnd struct{ journal }
+// slowHoldEndTracer is a Tracer whose HoldEnd takes a second.
+type slowHoldEndTracer struct{ recordingTracer }
 
-func (*slowEnd) HoldEnd(core.HoldEnd) { time.Sleep(time.Second) }
+func (*slowHoldEndTracer) HoldEnd(core.HoldEnd) { time.Sleep(time.Second) }
 
 func TestLoss_CancelsBeforeTheNextHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, core.Local(), core.WithTracer(&slowEnd{}), core.WithTTL(3*time.Second))
+		locks := newLocks(t, core.Local(), core.WithTracer(&slowHoldEndTracer{}), core.WithTTL(3*time.Second))
 		first := acquire(t, locks, "k")
-		told := make(chan bool)
+		canceledFirst := make(chan bool)
 		go func() {
 			next := acquire(t, locks, "k", core.WithWait(core.Forever))
-			told <- first.Context().Err() != nil
+			canceledFirst <- first.Context().Err() != nil
 			release(t, next)
 		}()
 		synctest.Wait()
 		if err := locks.ForceRelease(t.Context(), "k"); err != nil {
 			t.Fatal(err)
 		}
-		if !<-told {
+		if !<-canceledFirst {
 			t.Error("the next holder started before the first one's context ended")
 		}
 		synctest.Wait()
@@ -246,7 +245,7 @@ func TestLoss_ContextEndsBeforeTheTracerReturns(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				locks := newLocks(t, core.Local(), core.WithTracer(&slowEnd{}))
+				locks := newLocks(t, core.Local(), core.WithTracer(&slowHoldEndTracer{}))
 				lease := acquire(t, locks, "k", core.WithTTL(time.Second), core.WithoutRenewal())
 				time.Sleep(1500 * time.Millisecond) // HoldEnd has been running for half a second
 				wantErr(t, call(lease), core.ErrLost)
@@ -258,7 +257,7 @@ func TestLoss_ContextEndsBeforeTheTracerReturns(t *testing.T) {
 }
 
 type slowRelease struct {
-	journal
+	recordingTracer
 	ended chan struct{}
 	leave chan struct{}
 }
@@ -300,11 +299,8 @@ func TestTracer_SlowReleaseEndBlocksNobody(t *testing.T) {
 // The second caller counts as waiting although it arrived before the backend's reply to the first.
 func TestTracer_WaitBehindAFirstAttempt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := &journal{}
-		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
-			time.Sleep(time.Millisecond)
-			return nil
-		}}, core.WithTracer(j), core.WithWait(time.Minute))
+		tracer := &recordingTracer{}
+		locks := newLocks(t, localWithLatency(time.Millisecond), core.WithTracer(tracer), core.WithWait(time.Minute))
 		for range 2 {
 			go func() {
 				lease := acquire(t, locks, "k")
@@ -313,18 +309,18 @@ func TestTracer_WaitBehindAFirstAttempt(t *testing.T) {
 			}()
 		}
 		time.Sleep(time.Second)
-		j.mu.Lock()
-		if j.waiting != 1 {
-			t.Errorf("%d wait, want 1", j.waiting)
+		tracer.mu.Lock()
+		if tracer.waiting != 1 {
+			t.Errorf("%d wait, want 1", tracer.waiting)
 		}
-		j.mu.Unlock()
+		tracer.mu.Unlock()
 		time.Sleep(time.Minute)
 	})
 }
 
 func TestTracer_HolderMark(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		backend, tracer := core.Local(), &journal{}
+		backend, tracer := core.Local(), &recordingTracer{}
 		locks, remote := newLocks(t, backend, core.WithTracer(tracer)), newLocks(t, backend, core.WithTracer(tracer))
 		check := func(what string, want any) {
 			t.Helper()
@@ -352,7 +348,7 @@ func TestTracer_HolderMark(t *testing.T) {
 // The hold is lost while the Tracer is still in HoldStart.
 func TestTracer_HoldEndFollowsAcquireEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		calls := &journal{}
+		calls := &recordingTracer{}
 		locks := newLocks(t, core.Local(), core.WithTracer(hookTracer(func(method string) {
 			if method == "HoldStart" {
 				time.Sleep(2 * time.Second)

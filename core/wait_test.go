@@ -23,7 +23,7 @@ func TestWait_EndsBeforeTheFirstReply(t *testing.T) {
 	} {
 		t.Run(latency.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				locks := newLocks(t, away(latency), core.WithWait(50*time.Millisecond))
+				locks := newLocks(t, localWithLatency(latency), core.WithWait(50*time.Millisecond))
 				first := make(chan *core.Lease)
 				go func() { first <- acquire(t, locks, "order:42") }()
 				synctest.Wait()
@@ -44,7 +44,7 @@ func TestWait_EndsBeforeTheFirstReply(t *testing.T) {
 
 func TestWait_EndsBehindAHungRelease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if call == "release" {
 				time.Sleep(400 * time.Millisecond)
 			}
@@ -71,7 +71,7 @@ func TestWait_BacksOffInAnOutage(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var attempts atomic.Int32
 				var recovered atomic.Bool
-				locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
+				locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
 					if recovered.Load() {
 						return nil
 					}
@@ -101,12 +101,12 @@ func TestWait_BacksOffInAnOutage(t *testing.T) {
 	}
 }
 
-// silent is a Backend that sends no wake-ups, and says so.
-type silent struct{ core.Backend }
+// noWakeBackend is a Backend that sends no wake-ups, and says so.
+type noWakeBackend struct{ core.Backend }
 
-func (silent) Watch(driver.Key, func(string)) (stop func()) { return func() {} }
+func (noWakeBackend) Watch(driver.Key, func(string)) (stop func()) { return func() {} }
 
-func (b silent) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (b noWakeBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	grant, err := b.Backend.Acquire(ctx, h)
 	if busy := (*core.NotAcquiredError)(nil); errors.As(err, &busy) {
 		busy.Silent = true
@@ -123,7 +123,7 @@ func TestWait_PollsQuicklyWithoutWakeups(t *testing.T) {
 				time.AfterFunc(time.Millisecond, func() { release(t, held) })
 
 				began := time.Now()
-				release(t, acquire(t, newLocks(t, silent{backend}), "k", core.WithWait(time.Minute), opt))
+				release(t, acquire(t, newLocks(t, noWakeBackend{backend}), "k", core.WithWait(time.Minute), opt))
 				if took := time.Since(began); took > 150*time.Millisecond {
 					t.Errorf("the waiter slept for %v beside a free key", took)
 				}
@@ -171,7 +171,7 @@ func TestLimit_ServesInOrderOfArrival(t *testing.T) {
 func TestFair_ReleaseWakesOneWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int32
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if call == "acquire" {
 				attempts.Add(1)
 			}
@@ -198,7 +198,7 @@ func TestFair_ReleaseWakesOneWaiter(t *testing.T) {
 func TestFair_LongQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var attempts atomic.Int32
-		locks := newLocks(t, bent{core.Local(), func(string, driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
 			attempts.Add(1)
 			return nil
 		}}, core.WithFair(), core.WithWait(time.Minute))

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log"
-	"os"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -17,6 +14,7 @@ import (
 	"github.com/latchkit/latchkit/contrib/gocronlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 // These tests cover what happens around a deployment: first starts, restarts, stale credentials
@@ -138,29 +136,9 @@ func TestElector_CloseEndsTheDrain(t *testing.T) {
 	})
 }
 
-// A syncBuffer collects the output of the default logger.
-type syncBuffer struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (b *syncBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *syncBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
-}
-
 func TestElector_StaleCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var logged syncBuffer
-		log.SetOutput(&logged)
-		defer log.SetOutput(os.Stderr)
+		logged := logtest.Capture(t)
 
 		f := fleet{t: t, runTime: time.Second}
 		var elector *gocronlock.Elector
@@ -190,7 +168,7 @@ func TestElector_StaleCredentials(t *testing.T) {
 			t.Errorf("got runs %v, want one on the standby", runs)
 		}
 		if n := strings.Count(logged.String(), "leader election failed"); n != 1 {
-			t.Errorf("logged %d times, want once:\n%s", n, &logged)
+			t.Errorf("logged %d times, want once:\n%s", n, logged)
 		}
 	})
 }

@@ -3,10 +3,10 @@ package driver
 import "time"
 
 // Reporter is a [Backend] that produces events between calls. Each engine calls Report once. The
-// backend must call tell in order, without holding a lock, and with a [Lost], a [BreakerEvent] or
+// backend must call notify in order, without holding a lock, and with a [Lost], a [BreakerEvent] or
 // a [ClockOffset].
 type Reporter interface {
-	Report(tell func(event any))
+	Report(notify func(event any))
 }
 
 // Subscriber is a [Reporter] whose subscriptions can be canceled, so that a long-lived backend does

@@ -80,7 +80,7 @@ func fair(h driver.Hold) driver.Hold {
 	return h
 }
 
-func lasting(h driver.Hold, ttl time.Duration) driver.Hold {
+func withTTL(h driver.Hold, ttl time.Duration) driver.Hold {
 	h.TTL = ttl
 	return h
 }
@@ -99,24 +99,24 @@ func (s *suite) try(h driver.Hold) (grant driver.Grant, err error) {
 		return !errors.Is(err, driver.ErrUnavailable)
 	})
 	if err == nil && grant.Fence != 0 && h.Join == "" {
-		if last := s.reported(h.Key, grant.Fence); grant.Fence <= last {
+		if last := s.recordFence(h.Key, grant.Fence); grant.Fence <= last {
 			s.Errorf("fence %d after %d", grant.Fence, last)
 		}
 	}
 	return grant, err
 }
 
-// again repeats Acquire for a current hold, as after a lost reply.
-func (s *suite) again(h driver.Hold) driver.Grant {
+// repeatAcquire repeats Acquire for a current hold, as after a lost reply.
+func (s *suite) repeatAcquire(h driver.Hold) driver.Grant {
 	s.Helper()
 	grant, err := s.backend.Acquire(s.Context(), h)
 	s.want(err, nil)
-	s.reported(h.Key, grant.Fence)
+	s.recordFence(h.Key, grant.Fence)
 	return grant
 }
 
-// reported records a token that later ones must exceed, and returns the greatest earlier one.
-func (s *suite) reported(key driver.Key, fence int64) (last int64) {
+// recordFence records a token that later ones must exceed, and returns the greatest earlier one.
+func (s *suite) recordFence(key driver.Key, fence int64) (last int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last = s.fences[key]
@@ -151,8 +151,8 @@ func (s *suite) refused(h driver.Hold) *driver.NotAcquiredError {
 	return busy
 }
 
-// soon polls until h is granted, and returns how long that took.
-func (s *suite) soon(h driver.Hold) time.Duration {
+// pollUntilGranted polls until h is granted, and returns how long that took.
+func (s *suite) pollUntilGranted(h driver.Hold) time.Duration {
 	s.Helper()
 	began := time.Now()
 	s.eventually("the key becomes free", func() bool {
@@ -187,11 +187,11 @@ func (s *suite) release(holds ...driver.Hold) {
 }
 
 // watch returns a function that waits for a wake-up with the given turn.
-func (s *suite) watch(key driver.Key) (hears func(turn string)) {
-	heard := make(chan string, 1000)
+func (s *suite) watch(key driver.Key) (awaitWakeup func(turn string)) {
+	wakeups := make(chan string, 1000)
 	s.Cleanup(s.backend.Watch(key, func(turn string) {
 		select {
-		case heard <- turn:
+		case wakeups <- turn:
 		default:
 		}
 	}))
@@ -199,7 +199,7 @@ func (s *suite) watch(key driver.Key) (hears func(turn string)) {
 		s.Helper()
 		for end := time.After(10 * time.Second); ; {
 			select {
-			case turn := <-heard:
+			case turn := <-wakeups:
 				if turn == want {
 					return
 				}

@@ -32,9 +32,9 @@ func inspect(s *suite) {
 		if !info.Held || info.Completed || info.Kind != h.Kind || info.Waiters == 0 || len(info.Holders) != 1 {
 			s.Fatalf("inspect of %s: %+v", name, info)
 		}
-		if who := info.Holders[0]; who.Label != h.Label || who.Note != h.Note || who.Since.Sub(h.Since).Abs() > time.Second ||
-			who.Remaining <= long/2 || who.Remaining > long || who.Fence != 0 && who.Fence != grant.Fence {
-			s.Errorf("the holder is %+v", who)
+		if holder := info.Holders[0]; holder.Label != h.Label || holder.Note != h.Note || holder.Since.Sub(h.Since).Abs() > time.Second ||
+			holder.Remaining <= long/2 || holder.Remaining > long || holder.Fence != 0 && holder.Fence != grant.Fence {
+			s.Errorf("the holder is %+v", holder)
 		}
 		if info.Waiters > 0 && (len(info.Line) != 1 || info.Line[0].Label != next.Label || info.Line[0].Note != next.Note ||
 			info.Line[0].Since.Sub(next.Since).Abs() > time.Second) {
@@ -43,10 +43,10 @@ func inspect(s *suite) {
 		if text := fmt.Sprintf("%+v", info); strings.Contains(text, h.Owner) || strings.Contains(text, next.Owner) {
 			s.Error("Inspect returns an owner token")
 		}
-		s.want(s.end(h, driver.After{Keep: long, Result: []byte("answer")}), nil)
+		s.want(s.end(h, driver.After{Keep: long, Result: []byte("result")}), nil)
 		info = inspectKey(name)
-		if info.Held || !info.Completed || info.Answer != len("answer") || len(info.Holders) != 1 || info.Holders[0].Label != h.Label ||
-			strings.Contains(fmt.Sprintf("%+v", info), "answer") {
+		if info.Held || !info.Completed || info.Answer != len("result") || len(info.Holders) != 1 || info.Holders[0].Label != h.Label ||
+			strings.Contains(fmt.Sprintf("%+v", info), "result") {
 			s.Errorf("inspect of what is completed: %+v", info)
 		}
 	}
@@ -77,9 +77,9 @@ func inspectWaiters(s *suite) {
 	if info.Waiters != waiters || len(info.Line) != driver.MostInLine {
 		s.Fatalf("%d wait: %+v", info.Waiters, info.Line)
 	}
-	for i, who := range info.Line {
-		if who.Label != fmt.Sprint(i) {
-			s.Errorf("waiter %d is %+v", i, who)
+	for i, waiter := range info.Line {
+		if waiter.Label != fmt.Sprint(i) {
+			s.Errorf("waiter %d is %+v", i, waiter)
 		}
 	}
 }
@@ -97,7 +97,7 @@ func forceRelease(s *suite) {
 		s.want(s.extend(h), driver.ErrGone)
 		next := s.held("k")
 		s.want(s.end(h, driver.After{}), driver.ErrTaken)
-		s.want(s.end(next, driver.After{Keep: long, Result: []byte("answer")}), nil)
+		s.want(s.end(next, driver.After{Keep: long, Result: []byte("result")}), nil)
 		s.want(inspector.ForceRelease(s.Context(), key), nil)
 	}
 	s.release(s.held("k"))

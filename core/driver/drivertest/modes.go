@@ -55,7 +55,7 @@ func limitIsExact(s *suite) {
 	for _, h := range holds {
 		s.acquire(h)
 	}
-	s.again(holds[1])
+	s.repeatAcquire(holds[1])
 	s.refused(s.limited("k", 3))
 	s.refused(s.limited("k", 1))
 	s.release(holds[0])
@@ -84,7 +84,7 @@ func kindsExclude(s *suite) {
 func ownDeadlines(s *suite) {
 	for _, kind := range []func(name string) driver.Hold{s.shared, func(name string) driver.Hold { return s.limited(name, 2) }} {
 		s.needs(kind("k"))
-		stays, crashed := kind("k"), lasting(kind("k"), short)
+		stays, crashed := kind("k"), withTTL(kind("k"), short)
 		s.acquire(stays)
 		s.acquire(crashed)
 		time.Sleep(short * 3 / 2)
@@ -103,11 +103,11 @@ func completedBeside(s *suite) {
 	one, two := s.shared("k"), s.shared("k")
 	s.acquire(one)
 	s.acquire(two)
-	s.want(s.end(one, driver.After{Keep: long, Result: []byte("answer")}), nil)
+	s.want(s.end(one, driver.After{Keep: long, Result: []byte("result")}), nil)
 	s.refused(s.shared("k"))
 	s.want(s.extend(two), nil)
 	s.release(two)
-	if busy := s.refused(s.shared("k")); !busy.Completed || string(busy.Result) != "answer" {
+	if busy := s.refused(s.shared("k")); !busy.Completed || string(busy.Result) != "result" {
 		s.Errorf("the refusal is %+v", busy)
 	}
 }
@@ -115,46 +115,46 @@ func completedBeside(s *suite) {
 func fairOrder(s *suite) {
 	s.needs(fair(s.hold("k")))
 	holder := s.held("k")
-	line := []driver.Hold{fair(s.hold("k")), fair(s.hold("k")), fair(s.hold("k")), fair(s.hold("k"))}
-	for i := range line {
-		for _, h := range line[:i+1] { // a retry keeps the waiter's place
+	queue := []driver.Hold{fair(s.hold("k")), fair(s.hold("k")), fair(s.hold("k")), fair(s.hold("k"))}
+	for i := range queue {
+		for _, h := range queue[:i+1] { // a retry keeps the waiter's place
 			s.refused(h)
 		}
 	}
-	beat := func(who ...int) {
+	heartbeat := func(positions ...int) {
 		s.Helper()
-		for _, i := range who {
-			s.refused(line[i])
+		for _, i := range positions {
+			s.refused(queue[i])
 		}
 	}
 	s.release(holder)
-	beat(3, 2, 1)
-	s.acquire(line[0])
-	beat(3, 2, 1)
-	s.want(s.end(line[1], driver.After{}), driver.ErrTaken) // it gives up
-	s.release(line[0])
-	beat(3)
+	heartbeat(3, 2, 1)
+	s.acquire(queue[0])
+	heartbeat(3, 2, 1)
+	s.want(s.end(queue[1], driver.After{}), driver.ErrTaken) // it gives up
+	s.release(queue[0])
+	heartbeat(3)
 	newcomer := fair(s.hold("k"))
 	newcomer.Turn = "" // it may not wait
 	s.refused(newcomer)
-	s.acquire(line[2])
-	s.release(line[2])
-	s.acquire(line[3])
-	s.release(line[3])
+	s.acquire(queue[2])
+	s.release(queue[2])
+	s.acquire(queue[3])
+	s.release(queue[3])
 }
 
 func fairDeadWaiter(s *suite) {
 	s.needs(fair(s.hold("k")))
-	holder, died, lives := s.held("k"), fair(s.hold("k")), fair(s.hold("k"))
-	s.refused(died)
-	s.refused(lives)
-	s.refused(died)
-	heard := time.Now()
+	holder, dead, live := s.held("k"), fair(s.hold("k")), fair(s.hold("k"))
+	s.refused(dead)
+	s.refused(live)
+	s.refused(dead)
+	lastHeartbeat := time.Now()
 	s.release(holder)
-	if took := s.soon(lives); time.Since(heard) < 900*time.Millisecond || took > 3*time.Second {
+	if took := s.pollUntilGranted(live); time.Since(lastHeartbeat) < 900*time.Millisecond || took > 3*time.Second {
 		s.Errorf("it passed after %v, want about 1 s of silence", took)
 	}
-	s.release(lives)
+	s.release(live)
 }
 
 // fairPause pauses a waiter while the key is held. Nobody could pass it, so it keeps its place.

@@ -25,11 +25,11 @@ var tests = []struct {
 	{"Release_Completed", completed},
 	{"Release_CompletedAfterLoss", completedLate},
 	{"FencesExceedWhatWasReported", reportedFences},
-	{"Acquire_Contended", crowd},
+	{"Acquire_Contended", contendedAcquire},
 	{"AnyBytesAreAKey", anyBytes},
 	{"Keys_Prefixes", prefixes},
-	{"Keys_ReservedNames", companions},
-	{"WatchersAreWoken", woken},
+	{"Keys_ReservedNames", reservedNames},
+	{"WatchersAreWoken", watchersAreWoken},
 	{"Watch_WakesFirstWaiter", wakesFirstWaiter},
 	{"WorksAfterClose", worksAfterClose},
 	{"ReadersShareAndWritersDoNot", readersShare},
@@ -51,7 +51,7 @@ var tests = []struct {
 func acquireRetry(s *suite) {
 	h := s.hold("k")
 	first := s.acquire(h)
-	if again := s.again(h); again.Fence < first.Fence {
+	if again := s.repeatAcquire(h); again.Fence < first.Fence {
 		s.Errorf("fence %d, and %d on a retry", first.Fence, again.Fence)
 	}
 	s.refused(s.hold("k"))
@@ -74,10 +74,10 @@ func refusalDescribesHolder(s *suite) {
 }
 
 func expires(s *suite) {
-	first, second := lasting(s.hold("k"), short), s.hold("k")
+	first, second := withTTL(s.hold("k"), short), s.hold("k")
 	began := time.Now()
 	s.acquire(first)
-	s.soon(second)
+	s.pollUntilGranted(second)
 	if took := time.Since(began); took < short {
 		s.Errorf("a hold of %v ended after %v", short, took)
 	}
@@ -88,10 +88,10 @@ func expires(s *suite) {
 }
 
 func extendNeverShortens(s *suite) {
-	h := lasting(s.hold("k"), short)
+	h := withTTL(s.hold("k"), short)
 	s.acquire(h)
 	for _, ttl := range []time.Duration{long, short} {
-		s.want(s.extend(lasting(h, ttl)), nil)
+		s.want(s.extend(withTTL(h, ttl)), nil)
 		if busy := s.refused(s.hold("k")); busy.RetryAfter <= long/2 {
 			s.Errorf("extended by %v, %v are left", ttl, busy.RetryAfter)
 		}
@@ -157,7 +157,7 @@ func completed(s *suite) {
 		s.Errorf("the refusal is %+v", busy)
 	}
 	next := s.hold("brief")
-	s.soon(next)
+	s.pollUntilGranted(next)
 	if took := time.Since(began); took < short {
 		s.Errorf("kept for %v instead of %v", took, short)
 	}
@@ -165,13 +165,13 @@ func completed(s *suite) {
 }
 
 func completedLate(s *suite) {
-	h := lasting(s.hold("k"), short)
+	h := withTTL(s.hold("k"), short)
 	s.acquire(h)
 	s.release(h)
-	s.want(s.end(h, driver.After{Keep: long, Result: []byte("answer"), Late: true}), nil)
+	s.want(s.end(h, driver.After{Keep: long, Result: []byte("result"), Late: true}), nil)
 	for _, keep := range []time.Duration{long / 2, 2 * long} { // by another owner that ran concurrently
 		s.want(s.end(s.hold("k"), driver.After{Keep: keep, Result: []byte("another"), Late: true}), nil)
-		if busy := s.refused(s.hold("k")); !busy.Completed || string(busy.Result) != "answer" || busy.RetryAfter < max(keep, long)*3/4 {
+		if busy := s.refused(s.hold("k")); !busy.Completed || string(busy.Result) != "result" || busy.RetryAfter < max(keep, long)*3/4 {
 			s.Errorf("the refusal is %+v", busy)
 		}
 	}
@@ -186,23 +186,23 @@ func reportedFences(s *suite) {
 		s.Skip("the backend has no fencing tokens")
 	}
 	h.Fence = grant.Fence + ahead
-	s.reported(h.Key, h.Fence)
+	s.recordFence(h.Key, h.Fence)
 	s.release(h)
 
 	last := h.Fence
-	h = lasting(s.hold("k"), short)
+	h = withTTL(s.hold("k"), short)
 	if grant = s.acquire(h); grant.Fence == last+1 && !grant.Ahead { // else the clock has caught up
 		s.Errorf("the grant does not say that fence %d is ahead of the clock: the engine would count on from there", grant.Fence)
 	}
 	h.Fence = grant.Fence + ahead
-	s.reported(h.Key, h.Fence)
+	s.recordFence(h.Key, h.Fence)
 	s.want(s.extend(h), nil)
 	next := s.hold("k")
-	s.soon(next)
+	s.pollUntilGranted(next)
 	s.release(next)
 }
 
-func crowd(s *suite) {
+func contendedAcquire(s *suite) {
 	var inside atomic.Int32
 	var wg sync.WaitGroup
 	for range 8 {
@@ -252,8 +252,8 @@ func prefixes(s *suite) {
 	}
 }
 
-// companions locks keys whose names are like those that a backend might use internally.
-func companions(s *suite) {
+// reservedNames locks keys whose names are like those that a backend might use internally.
+func reservedNames(s *suite) {
 	holder, waiter := s.held("k"), waiting(s.hold("k"))
 	s.refused(waiter)
 	for _, name := range []string{"latchkit~wait:{k}", "latchkit~hold:{k}", "latchkit~line:{k}", "latchkit~fence", "latchkit~key:k",
@@ -268,22 +268,22 @@ func companions(s *suite) {
 	s.release(waiter)
 }
 
-func woken(s *suite) {
+func watchersAreWoken(s *suite) {
 	h, waiter := s.held("k"), waiting(s.hold("k"))
 	if s.refused(waiter).Silent {
 		s.Skip("the backend does not announce releases")
 	}
-	hears := s.watch(h.Key)
-	hears("") // the watch has begun
+	awaitWakeup := s.watch(h.Key)
+	awaitWakeup("") // the watch has begun
 	s.want(s.end(h, driver.After{Keep: long}), nil)
-	hears("") // every waiter can learn that the work is done
+	awaitWakeup("") // every waiter can learn that the work is done
 }
 
 func wakesFirstWaiter(s *suite) {
 	s.needs(fair(s.hold("k"))) // otherwise the backend has no wait queue
 	holder, first, second := s.held("k"), waiting(s.hold("k")), waiting(s.hold("k"))
-	hears := s.watch(holder.Key)
-	hears("")
+	awaitWakeup := s.watch(holder.Key)
+	awaitWakeup("")
 	s.refused(first)
 	s.refused(second)
 	others, err := s.backend.Release(s.Context(), holder, driver.After{})
@@ -291,9 +291,9 @@ func wakesFirstWaiter(s *suite) {
 	if !others {
 		s.Error("Release does not report that others wait")
 	}
-	hears(first.Turn)
+	awaitWakeup(first.Turn)
 	s.want(s.end(first, driver.After{}), driver.ErrGone) // it gives up without retrying
-	hears(second.Turn)
+	awaitWakeup(second.Turn)
 	s.acquire(second)
 	if others, err := s.backend.Release(s.Context(), second, driver.After{}); others || err != nil {
 		s.Errorf("the last waiter releases: others %v, error %v", others, err)

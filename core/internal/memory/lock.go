@@ -45,7 +45,9 @@ func (l *lock) admits(h driver.Hold, now time.Time) bool {
 	}
 
 	holders := l.holders.len()
-	if h.Kind == driver.Exclusive && holders > 0 || h.Kind == driver.Limited && holders >= h.Limit {
+	mutexTaken := h.Kind == driver.Exclusive && holders > 0
+	permitsTaken := h.Kind == driver.Limited && holders >= h.Limit
+	if mutexTaken || permitsTaken {
 		return false
 	}
 

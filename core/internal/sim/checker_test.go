@@ -21,15 +21,15 @@ type checker struct {
 	attemptsPerAction int           // the attempts allowed for each user action
 	stop              context.CancelFunc
 
-	mu      sync.Mutex
-	keys    map[string]*key
-	truth   record
-	events  []event
-	broken  string    // the history of the failure; empty if there is none
-	trouble time.Time // until when a fault may have effects
-	faults  int
-	end     time.Time // when users stop; zero: not known yet
-	granted int
+	mu        sync.Mutex
+	keys      map[string]*key
+	truth     record
+	events    []event
+	broken    string    // the history of the failure; empty if there is none
+	healthyAt time.Time // until when a fault may have effects
+	faults    int
+	end       time.Time // when users stop; zero: not known yet
+	granted   int
 }
 
 func newChecker(c config) *checker {
@@ -63,25 +63,25 @@ type key struct {
 	fence  int64                     // the greatest that Acquire has returned
 	done   *run
 	held   bool // at the last poll
-	second second
+	rate   callRate
 }
 
-// second counts the backend calls and user actions for a key in the current second.
-type second struct {
-	then         time.Time
-	asked, moves int
+// callRate counts the backend calls and user actions for a key in the current second.
+type callRate struct {
+	then              time.Time
+	attempts, actions int
 }
 
 // claim is one Acquire and its lease.
 type claim struct {
 	request
 	*user
-	asked   time.Time
-	alone   bool // nobody else wanted or had the key since some time before it asked
-	fence   int64
-	lease   *core.Lease
-	until   time.Time // the lease must last until then unless it is released
-	leaving bool      // Release was called
+	calledAt time.Time
+	alone    bool // nobody else wanted or had the key since some time before it asked
+	fence    int64
+	lease    *core.Lease
+	until    time.Time // the lease must last until then unless it is released
+	leaving  bool      // Release was called
 }
 
 // run is one run of Once's function.
@@ -122,15 +122,15 @@ func (ck *checker) note(key, format string, args ...any) {
 
 // history returns the latest events of key, or of all keys if key is "".
 func (ck *checker) history(key string) string {
-	var told []string
+	var formatted []string
 	bubbleBegan := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)
 	for _, e := range ck.events {
 		if key == "" || e.key == key || e.key == "" {
 			text := strings.ReplaceAll(fmt.Sprintf(e.format, e.args...), "latchkit: ", "")
-			told = append(told, fmt.Sprintf("%12.3f ms  %s", float64(e.at.Sub(bubbleBegan).Microseconds())/1000, text))
+			formatted = append(formatted, fmt.Sprintf("%12.3f ms  %s", float64(e.at.Sub(bubbleBegan).Microseconds())/1000, text))
 		}
 	}
-	return strings.Join(told[max(0, len(told)-*lines):], "\n")
+	return strings.Join(formatted[max(0, len(formatted)-*lines):], "\n")
 }
 
 // failLocked ends the run because a guarantee is broken.
@@ -174,18 +174,18 @@ func (ck *checker) beginFault() {
 func (ck *checker) healthyAfter(d time.Duration) {
 	ck.mu.Lock()
 	defer ck.mu.Unlock()
-	ck.trouble = time.Now().Add(d)
+	ck.healthyAt = time.Now().Add(d)
 }
 
 // healthySince reports whether no fault, or effect of one, has been present since then.
-func (ck *checker) healthySince(since time.Time) bool { return since.After(ck.trouble) }
+func (ck *checker) healthySince(since time.Time) bool { return since.After(ck.healthyAt) }
 
 // beforeAcquire records a call of Acquire.
 func (ck *checker) beforeAcquire(u *user, a request) *claim {
 	ck.mu.Lock()
 	defer ck.mu.Unlock()
 	k, now := ck.key(a.key), time.Now()
-	c := &claim{request: a, user: u, asked: now, fence: k.fence}
+	c := &claim{request: a, user: u, calledAt: now, fence: k.fence}
 	c.alone = now.Sub(k.free) > ck.slack()
 	for locks, left := range k.left {
 		c.alone = c.alone && (locks == c.locks && c.wait == 0 || now.Sub(left) > ck.slack())
@@ -196,7 +196,7 @@ func (ck *checker) beforeAcquire(u *user, a request) *claim {
 		}
 	}
 	k.claims = append(k.claims, c)
-	k.second.moves++
+	k.rate.actions++
 	ck.note(a.key, "%s asks: %v", c.name, a)
 	return c
 }
@@ -218,7 +218,7 @@ func (ck *checker) onAcquired(c *claim, lease *core.Lease) {
 		if other == c || !other.trusted() {
 			continue
 		}
-		began := other.asked
+		began := other.calledAt
 		if granted := ck.truth.granted[other.lease.Owner()]; !granted.IsZero() && granted.Before(began) {
 			began = granted // it was handed off
 		}
@@ -246,7 +246,7 @@ func (ck *checker) onAcquired(c *claim, lease *core.Lease) {
 	}
 	k.fence = max(k.fence, lease.Fence())
 	left, whole := lease.Remaining(), c.ttl-c.ttl/100-2*time.Millisecond
-	if left > whole || left < whole-ck.roundTrip-5*time.Millisecond && left > 0 && ck.healthySince(c.asked) && !c.redlock { // which may retry
+	if left > whole || left < whole-ck.roundTrip-5*time.Millisecond && left > 0 && ck.healthySince(c.calledAt) && !c.redlock { // which may retry
 		ck.failLocked(c.key, "%s has %v of its TTL of %v", c.name, left, c.ttl)
 	}
 	c.until = now.Add(left)
@@ -255,8 +255,8 @@ func (ck *checker) onAcquired(c *claim, lease *core.Lease) {
 // checkOrder checks that c, which took the last permit, did not pass an earlier waiter.
 func (ck *checker) checkOrder(c *claim) {
 	for _, other := range ck.key(c.key).claims {
-		if other.lease == nil && c.asked.Sub(other.asked) > ck.roundTrip && ck.healthySince(other.asked) {
-			ck.failLocked(c.key, "%s got the last permit ahead of a waiter that came %v earlier", c.name, c.asked.Sub(other.asked))
+		if other.lease == nil && c.calledAt.Sub(other.calledAt) > ck.roundTrip && ck.healthySince(other.calledAt) {
+			ck.failLocked(c.key, "%s got the last permit ahead of a waiter that came %v earlier", c.name, c.calledAt.Sub(other.calledAt))
 		}
 	}
 }
@@ -303,10 +303,10 @@ func (ck *checker) onRefused(c *claim, err error) {
 	}
 	var busy *core.NotAcquiredError
 	// Allow for an attempt, a rollback and a second attempt. A fallback may double a call.
-	took, late := now.Sub(c.asked), 5*driver.TripLimit
+	took, late := now.Sub(c.calledAt), 5*driver.TripLimit
 	// Concurrent callers may split a RedLock's votes repeatedly, and a fallback blocks the key for a
 	// holder that was forced out remotely until that holder finds out.
-	if ck.healthySince(c.asked) && !c.redlock && (!c.fallback || ck.truth.forced[c.key].IsZero()) {
+	if ck.healthySince(c.calledAt) && !c.redlock && (!c.fallback || ck.truth.forced[c.key].IsZero()) {
 		late = ck.slack()
 	}
 	switch {
@@ -324,12 +324,12 @@ func (ck *checker) onRefused(c *claim, err error) {
 		case took < c.wait:
 			ck.failLocked(c.key, "%s was to wait for %v, and is refused after %v", c.name, c.wait, took)
 		case c.redlock && now.Sub(ck.truth.forced[c.key]) < ck.slack(): // ForceRelease takes it for a moment
-		case c.alone && ck.healthySince(c.asked) && !ck.key(c.key).kept.After(c.asked):
+		case c.alone && ck.healthySince(c.calledAt) && !ck.key(c.key).kept.After(c.calledAt):
 			ck.failLocked(c.key, "%s is refused, and nobody has it", c.name)
 		}
 	case errors.Is(err, core.ErrUnavailable):
-		enrols := c.redlock && took < 250*time.Millisecond // a new process must first register the nodes
-		if !enrols && ck.healthySince(c.asked) && !ck.truth.forced[c.key].After(c.asked) {
+		registersNodes := c.redlock && took < 250*time.Millisecond // a new process must first register the nodes
+		if !registersNodes && ck.healthySince(c.calledAt) && !ck.truth.forced[c.key].After(c.calledAt) {
 			ck.failLocked(c.key, "%s gets ErrUnavailable from a healthy backend", c.name)
 		}
 	default:
@@ -343,7 +343,7 @@ func (ck *checker) beforeRelease(c *claim, keep time.Duration) {
 	defer ck.mu.Unlock()
 	c.leaving = true
 	k := ck.key(c.key)
-	k.second.moves++
+	k.rate.actions++
 	if keep > 0 {
 		k.kept = later(k.kept, time.Now().Add(keep+ck.slack()))
 	}
@@ -357,7 +357,7 @@ func (ck *checker) afterRelease(c *claim, err error, keep time.Duration) {
 	now := time.Now()
 	ck.note(c.key, "%s has released: %v", c.name, err)
 	ck.drop(c, now.Add(keep))
-	if err == nil || c.process.dead || c.process.closing || !ck.healthySince(c.asked) || ck.truth.lost(c.key, c.lease.Owner()) {
+	if err == nil || c.process.dead || c.process.closing || !ck.healthySince(c.calledAt) || ck.truth.lost(c.key, c.lease.Owner()) {
 		return
 	}
 	if !errors.Is(err, core.ErrLost) || c.renew && c.maxHold == 0 || now.Before(c.until) {
@@ -382,12 +382,12 @@ func later(a, b time.Time) time.Time {
 func (ck *checker) onServerAttempt(name string) {
 	ck.mu.Lock()
 	defer ck.mu.Unlock()
-	s, now := &ck.key(name).second, time.Now()
+	s, now := &ck.key(name).rate, time.Now()
 	if now.Sub(s.then) > time.Second {
-		*s = second{then: now}
+		*s = callRate{then: now}
 	}
-	if s.asked++; s.asked > ck.attemptsPerAction*(10+s.moves) {
-		ck.failLocked(name, "servers were asked for it %d times in %v, and its users did %d things", s.asked, now.Sub(s.then), s.moves)
+	if s.attempts++; s.attempts > ck.attemptsPerAction*(10+s.actions) {
+		ck.failLocked(name, "%d attempts in %v for %d user actions", s.attempts, now.Sub(s.then), s.actions)
 	}
 }
 
@@ -487,7 +487,7 @@ func (ck *checker) poll() {
 			switch {
 			case c.holds():
 				k.held, k.free = true, later(k.free, now.Add(c.ttl/50)) // which the server's clock may need
-			case c.lease == nil && c.wait > 0 && now.Sub(c.asked) > ck.slack():
+			case c.lease == nil && c.wait > 0 && now.Sub(c.calledAt) > ck.slack():
 				waiter = c
 			}
 		}
@@ -524,8 +524,8 @@ func (ck *checker) onOnceEnd(r *run, err error) {
 	}
 }
 
-// witness records what an engine asks of a fallback, which replies without any time passing.
-type witness struct {
+// fallbackRecorder records what an engine asks of a fallback, which replies without any time passing.
+type fallbackRecorder struct {
 	core.Backend
 	driver.Inspector
 	driver.Reporter
@@ -535,11 +535,11 @@ type witness struct {
 	then    time.Time
 }
 
-func newWitness(name string, ck *checker, b core.Backend) *witness {
-	return &witness{Backend: b, Inspector: b.(driver.Inspector), Reporter: b.(driver.Reporter), name: name, checker: ck}
+func newFallbackRecorder(name string, ck *checker, b core.Backend) *fallbackRecorder {
+	return &fallbackRecorder{Backend: b, Inspector: b.(driver.Inspector), Reporter: b.(driver.Reporter), name: name, checker: ck}
 }
 
-func (w *witness) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (w *fallbackRecorder) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	grant, err := w.Backend.Acquire(ctx, h)
 	w.checker.mu.Lock()
 	defer w.checker.mu.Unlock()
@@ -555,7 +555,7 @@ func (w *witness) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 	return grant, err
 }
 
-func (w *witness) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
+func (w *fallbackRecorder) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
 	w.checker.mu.Lock()
 	w.checker.note(h.Key.Name, "  %s's fallback: release %.4s, turn %.4s", w.name, h.Owner, h.Turn)
 	w.checker.mu.Unlock()

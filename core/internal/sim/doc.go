@@ -4,7 +4,7 @@
 //
 // Each run is a world in a testing/synctest bubble, where a minute of waiting costs microseconds. A
 // seed chooses the processes and what their goroutines do (user_test.go), the faults (fault_test.go,
-// callbacks_test.go), and the fate of each packet (server_test.go). The servers store their locks in
+// callbacks_test.go), and what happens to each packet (server_test.go). The servers store their locks in
 // the backend of core.Local. checker_test.go checks:
 //
 //   - Safety. Conflicting leases with live contexts never overlap, fencing tokens grow, and Once runs

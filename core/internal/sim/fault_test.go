@@ -11,30 +11,30 @@ import (
 // latePacket is how long a request may stay in the network.
 const latePacket = 65 * time.Second
 
-// aftermath is how long the effects of a fault may last: a packet, a lease or a quarantine.
-func (c *config) aftermath() time.Duration { return latePacket + max(core.DefaultTTL, 6*c.ttl) }
+// recoveryTime is how long the effects of a fault may last: a packet, a lease or a quarantine.
+func (c *config) recoveryTime() time.Duration { return latePacket + max(core.DefaultTTL, 6*c.ttl) }
 
 // injectFaults injects one fault after another, and then leaves time to check the recovery.
 func (w *world) injectFaults() {
-	w.sleep(w.some(20 * time.Second))
+	w.sleep(w.upTo(20 * time.Second))
 	for range w.faults {
 		w.checker.beginFault()
 		w.fault()
-		w.checker.healthyAfter(w.aftermath())
-		w.sleep(5*time.Second + w.some(20*time.Second))
+		w.checker.healthyAfter(w.recoveryTime())
+		w.sleep(5*time.Second + w.upTo(20*time.Second))
 		if w.rand.IntN(3) == 0 {
-			w.sleep(w.aftermath())
+			w.sleep(w.recoveryTime())
 		}
 	}
 	end := 30 * time.Second
 	if w.faults > 0 {
-		end += w.aftermath()
+		end += w.recoveryTime()
 	}
 	w.checker.stopUsersAfter(end)
 }
 
 func (w *world) fault() {
-	s, last := w.servers[w.rand.IntN(len(w.servers))], w.some(8*time.Second)
+	s, last := w.servers[w.rand.IntN(len(w.servers))], w.upTo(8*time.Second)
 	what := w.rand.IntN(9)
 	if w.fallback && w.rand.IntN(2) == 0 {
 		what = 3 // a hang exercises the fallback most
@@ -61,15 +61,15 @@ func (w *world) fault() {
 		w.note("%s restarts empty", s.name)
 		empty := memory.New()
 		empty.Now = s.store.Now
-		w.restart(s, w.some(last), empty)
+		w.restart(s, w.upTo(last), empty)
 	case 6:
 		w.awaitQuarantine()
 		w.note("a replica takes over from %s that lags behind", s.name)
 		s.mu.Lock()
 		replica := s.store.Copy()
 		s.mu.Unlock()
-		w.sleep(w.some(w.some(time.Second)))
-		w.restart(s, w.some(last), replica)
+		w.sleep(w.upTo(w.upTo(time.Second)))
+		w.restart(s, w.upTo(last), replica)
 	case 7:
 		w.note("a process dies")
 		w.replace(func(p *process) {
@@ -81,7 +81,7 @@ func (w *world) fault() {
 		w.note("a process ends")
 		w.replace(func(p *process) {
 			w.checker.onClose(p)
-			ctx, cancel := context.WithTimeout(w.ctx, w.some(time.Second))
+			ctx, cancel := context.WithTimeout(w.ctx, w.upTo(time.Second))
 			defer cancel()
 			for _, locks := range p.engines {
 				locks.Close(ctx)
@@ -90,7 +90,7 @@ func (w *world) fault() {
 	case 3:
 		w.note("%s hangs", s.name)
 		s.set(func() { s.hangs = make(chan struct{}) })
-		w.sleep(last + w.some(8*time.Second))
+		w.sleep(last + w.upTo(8*time.Second))
 		s.set(func() { close(s.hangs); s.hangs = nil })
 	}
 	w.note("that is over")
@@ -109,7 +109,7 @@ func (w *world) note(format string, args ...any) {
 	w.checker.note("", "---- "+format, args...)
 }
 
-func (w *world) some(d time.Duration) time.Duration {
+func (w *world) upTo(d time.Duration) time.Duration {
 	return time.Duration(w.rand.Float64() * float64(d))
 }
 
@@ -149,7 +149,7 @@ func (w *world) restart(s *server, last time.Duration, memory *memory.Store) {
 // majority loses its data within one quarantine.
 func (w *world) awaitQuarantine() {
 	if w.redlock {
-		w.sleep(w.aftermath())
+		w.sleep(w.recoveryTime())
 	}
 }
 

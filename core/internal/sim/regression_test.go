@@ -17,22 +17,22 @@ import (
 
 // These are faults that the simulation found and that a short script reproduces. The others are mutants.
 
-// scene is a server, 1 ms from its processes, for tests that script one fault.
-type scene struct {
+// scenario is a server, 1 ms from its processes, for tests that script one fault.
+type scenario struct {
 	*testing.T
 	server *server
 }
 
-func play(t *testing.T, test func(s scene)) {
+func runScenario(t *testing.T, test func(s scenario)) {
 	synctest.Test(t, func(t *testing.T) {
 		ck := newChecker(config{})
 		ck.stop = func() {}
-		test(scene{t, newServer("server", ck, false, 1)})
+		test(scenario{t, newServer("server", ck, false, 1)})
 		time.Sleep(latePacket)
 	})
 }
 
-func (s scene) process(name string, wrap func(core.Backend) core.Backend) *core.Locks {
+func (s scenario) process(name string, wrap func(core.Backend) core.Backend) *core.Locks {
 	s.Helper()
 	locks, err := core.New(wrap(s.server.link(name, time.Millisecond, rand.New(rand.NewPCG(1, 1)))), core.WithLogger(slog.New(slog.DiscardHandler)))
 	if err != nil {
@@ -42,9 +42,9 @@ func (s scene) process(name string, wrap func(core.Backend) core.Backend) *core.
 	return locks
 }
 
-func plain(b core.Backend) core.Backend { return b }
+func unwrapped(b core.Backend) core.Backend { return b }
 
-func (s scene) take(l core.Locker, opts ...core.Option) *core.Lease {
+func (s scenario) acquire(l core.Locker, opts ...core.Option) *core.Lease {
 	s.Helper()
 	lease, err := l.Acquire(context.Background(), "order:42", opts...)
 	if err != nil {
@@ -54,12 +54,12 @@ func (s scene) take(l core.Locker, opts ...core.Option) *core.Lease {
 }
 
 func TestWait_BehindAForcedHolder(t *testing.T) {
-	play(t, func(s scene) {
-		here, elsewhere := s.process("A", plain), s.process("B", plain)
-		s.take(here, core.WithTTL(3*time.Second))
+	runScenario(t, func(s scenario) {
+		local, remote := s.process("A", unwrapped), s.process("B", unwrapped)
+		s.acquire(local, core.WithTTL(3*time.Second))
 		served := make(chan time.Time)
 		go func() {
-			lease, err := here.Acquire(context.Background(), "order:42", core.WithWait(time.Minute))
+			lease, err := local.Acquire(context.Background(), "order:42", core.WithWait(time.Minute))
 			if err != nil {
 				t.Error(err)
 			}
@@ -67,10 +67,10 @@ func TestWait_BehindAForcedHolder(t *testing.T) {
 			served <- time.Now()
 		}()
 		synctest.Wait()
-		if err := elsewhere.ForceRelease(context.Background(), "order:42"); err != nil {
+		if err := remote.ForceRelease(context.Background(), "order:42"); err != nil {
 			t.Fatal(err)
 		}
-		other := s.take(elsewhere)
+		other := s.acquire(remote)
 		time.Sleep(5 * time.Second) // the first holder learns of it
 		other.Release(context.Background())
 		free := time.Now()
@@ -81,12 +81,12 @@ func TestWait_BehindAForcedHolder(t *testing.T) {
 }
 
 func TestFair_KeepsItsPlaceThroughAHang(t *testing.T) {
-	play(t, func(s scene) {
-		holder, first, second := s.process("A", plain), s.process("B", plain), s.process("C", plain)
-		held := s.take(holder)
+	runScenario(t, func(s scenario) {
+		holder, first, second := s.process("A", unwrapped), s.process("B", unwrapped), s.process("C", unwrapped)
+		held := s.acquire(holder)
 		served := make(chan string, 2)
 		wait := func(name string, locks *core.Locks) {
-			s.take(locks, core.WithFair(), core.WithWait(core.Forever)).Release(context.Background())
+			s.acquire(locks, core.WithFair(), core.WithWait(core.Forever)).Release(context.Background())
 			served <- name
 		}
 		s.server.set(func() { s.server.hangs = make(chan struct{}) })
@@ -105,14 +105,14 @@ func TestFair_KeepsItsPlaceThroughAHang(t *testing.T) {
 }
 
 func TestWait_BacksOffFromARefusingServer(t *testing.T) {
-	play(t, func(s scene) {
+	runScenario(t, func(s scenario) {
 		s.server.refuses = true
-		_, err := s.process("A", plain).Acquire(context.Background(), "order:42", core.WithWait(10*time.Second))
+		_, err := s.process("A", unwrapped).Acquire(context.Background(), "order:42", core.WithWait(10*time.Second))
 		if !errors.Is(err, core.ErrUnavailable) {
 			t.Errorf("%v, want ErrUnavailable", err)
 		}
-		if asked := s.server.checker.keys["order:42"].second.asked; asked > 20 {
-			t.Errorf("it was asked %d times in a second", asked)
+		if attempts := s.server.checker.keys["order:42"].rate.attempts; attempts > 20 {
+			t.Errorf("%d attempts in a second", attempts)
 		}
 	})
 }
@@ -122,7 +122,7 @@ func withFallback(b core.Backend) core.Backend {
 }
 
 // hang makes the server hang until resume is called, which opens the breaker of locks.
-func (s scene) hang(locks *core.Locks) (resume func()) {
+func (s scenario) hang(locks *core.Locks) (resume func()) {
 	s.server.set(func() { s.server.hangs = make(chan struct{}) })
 	for _, key := range []string{"1", "2", "3"} {
 		go locks.Acquire(context.Background(), key)
@@ -132,10 +132,10 @@ func (s scene) hang(locks *core.Locks) (resume func()) {
 }
 
 func TestFallback_ShortExtendDoesNotShorten(t *testing.T) {
-	play(t, func(s scene) {
-		here, elsewhere := s.process("A", withFallback), s.process("B", plain)
-		lease := s.take(here)
-		resume := s.hang(here)
+	runScenario(t, func(s scenario) {
+		local, remote := s.process("A", withFallback), s.process("B", unwrapped)
+		lease := s.acquire(local)
+		resume := s.hang(local)
 		time.Sleep(3 * time.Second)
 		if err := lease.Extend(context.Background(), time.Second); err != nil {
 			t.Fatal(err)
@@ -143,7 +143,7 @@ func TestFallback_ShortExtendDoesNotShorten(t *testing.T) {
 		time.Sleep(3 * time.Second)
 		resume()
 		time.Sleep(10 * time.Second)
-		if other, err := elsewhere.Acquire(context.Background(), "order:42"); err == nil {
+		if other, err := remote.Acquire(context.Background(), "order:42"); err == nil {
 			t.Errorf("somebody else has the key, while the first has it for %v more", lease.Remaining())
 			other.Release(context.Background())
 		}
@@ -154,7 +154,7 @@ func TestFallback_ShortExtendDoesNotShorten(t *testing.T) {
 }
 
 func TestFallback_OnceDuringAHangIsNotRepeated(t *testing.T) {
-	play(t, func(s scene) {
+	runScenario(t, func(s scenario) {
 		locks := s.process("A", withFallback)
 		runs := 0
 		once := func() error {
@@ -207,16 +207,16 @@ func TestFence_GrowsAfterAHandOffAndACrash(t *testing.T) {
 				}
 			}
 		}
-		here, die := process("A")
-		elsewhere, _ := process("B")
-		if err := elsewhere.ForceRelease(t.Context(), "order:42"); err != nil {
+		local, die := process("A")
+		remote, _ := process("B")
+		if err := remote.ForceRelease(t.Context(), "order:42"); err != nil {
 			t.Fatal(err)
 		}
 		last, served := int64(0), 0
 		var users sync.WaitGroup
 		for range 10 {
 			users.Go(func() {
-				lease, err := here.Acquire(context.Background(), "order:42")
+				lease, err := local.Acquire(context.Background(), "order:42")
 				if err != nil {
 					t.Error(err)
 					return
@@ -231,7 +231,7 @@ func TestFence_GrowsAfterAHandOffAndACrash(t *testing.T) {
 			})
 		}
 		users.Wait()
-		lease, err := elsewhere.Acquire(context.Background(), "order:42")
+		lease, err := remote.Acquire(context.Background(), "order:42")
 		if err != nil || lease.Fence() <= last {
 			t.Errorf("fence %d after %d, %v", lease.Fence(), last, err)
 		}

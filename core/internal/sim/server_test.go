@@ -113,11 +113,11 @@ type watch struct {
 	stop func()
 }
 
-// fate is what the network does to a request and its reply.
-type fate struct {
-	there, back time.Duration
-	lost, mute  bool
-	again       time.Duration // the delay of a duplicate; 0 for none
+// delivery is what the network does to a request and its reply.
+type delivery struct {
+	requestDelay, replyDelay time.Duration
+	lost, replyLost          bool
+	duplicateDelay           time.Duration // the delay of a duplicate; 0 for none
 }
 
 func (l *link) set(change func()) {
@@ -126,21 +126,21 @@ func (l *link) set(change func()) {
 	change()
 }
 
-func (l *link) fate() fate {
+func (l *link) planDelivery() delivery {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	f := fate{there: l.packet(), back: l.packet()}
+	f := delivery{requestDelay: l.packet(), replyDelay: l.packet()}
 	if l.drops > 0 {
-		f.lost, f.mute = l.rand.Float64() < l.drops, l.rand.Float64() < l.drops
+		f.lost, f.replyLost = l.rand.Float64() < l.drops, l.rand.Float64() < l.drops
 		if l.rand.Float64() < l.drops/4 {
-			f.again = time.Duration(l.rand.Float64() * l.rand.Float64() * float64(50*time.Second))
+			f.duplicateDelay = time.Duration(l.rand.Float64() * l.rand.Float64() * float64(50*time.Second))
 		}
 	}
 	if l.rand.Float64() < l.stalls {
-		f.there += time.Duration(l.rand.Float64() * l.rand.Float64() * float64(20*time.Second))
+		f.requestDelay += time.Duration(l.rand.Float64() * l.rand.Float64() * float64(20*time.Second))
 	}
 	if l.rand.Float64() < l.stalls {
-		f.back += time.Duration(l.rand.Float64() * float64(3*time.Second))
+		f.replyDelay += time.Duration(l.rand.Float64() * float64(3*time.Second))
 	}
 	f.lost = f.lost || l.cut || l.dead
 	return f
@@ -163,21 +163,21 @@ type reply[T any] struct {
 	err   error
 }
 
-// roundTrip runs do on the server, and waits for at most driver.TripLimit. again reports whether the
+// roundTrip runs do on the server, and waits for at most driver.TripLimit. resent reports whether the
 // request was resent, in which case an earlier copy may have been executed.
-func roundTrip[T any](l *link, do func(*memory.Store) (T, error)) (value T, again bool, err error) {
+func roundTrip[T any](l *link, do func(*memory.Store) (T, error)) (value T, resent bool, err error) {
 	over := time.Now().Add(driver.TripLimit - 10*time.Millisecond)
 	replies := make(chan reply[T], 16)
-	for ; ; again = true {
-		go send(l, l.fate(), do, replies)
+	for ; ; resent = true {
+		go send(l, l.planDelivery(), do, replies)
 		timeout := time.NewTimer(min(sendLimit, time.Until(over)))
 		select {
 		case a := <-replies:
 			timeout.Stop()
-			return a.value, again, a.err
+			return a.value, resent, a.err
 		case <-timeout.C:
 			if !time.Now().Before(over) {
-				return value, again, unavailable(errSilent)
+				return value, resent, unavailable(errSilent)
 			}
 		}
 	}
@@ -185,8 +185,8 @@ func roundTrip[T any](l *link, do func(*memory.Store) (T, error)) (value T, agai
 
 func unavailable(why error) error { return errors.Join(driver.ErrUnavailable, why) }
 
-func send[T any](l *link, f fate, do func(*memory.Store) (T, error), replies chan<- reply[T]) {
-	time.Sleep(f.there)
+func send[T any](l *link, f delivery, do func(*memory.Store) (T, error), replies chan<- reply[T]) {
+	time.Sleep(f.requestDelay)
 	if f.lost {
 		return
 	}
@@ -196,7 +196,7 @@ func send[T any](l *link, f fate, do func(*memory.Store) (T, error), replies cha
 	s.mu.Unlock()
 	if hangs != nil {
 		<-hangs
-		time.Sleep(f.back) // queued requests run in any order
+		time.Sleep(f.replyDelay) // queued requests run in any order
 	}
 	s.mu.Lock()
 	store, off, refuses := s.store, s.off, s.refuses
@@ -210,13 +210,13 @@ func send[T any](l *link, f fate, do func(*memory.Store) (T, error), replies cha
 	default:
 		a.value, a.err = do(store)
 	}
-	if f.again > 0 {
-		go send(l, fate{there: f.again, mute: true}, do, replies)
+	if f.duplicateDelay > 0 {
+		go send(l, delivery{requestDelay: f.duplicateDelay, replyLost: true}, do, replies)
 	}
-	if f.mute {
+	if f.replyLost {
 		return
 	}
-	time.Sleep(f.back)
+	time.Sleep(f.replyDelay)
 	select {
 	case replies <- a:
 	default:
@@ -255,7 +255,7 @@ func (l *link) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) 
 }
 
 func (l *link) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	others, again, err := roundTrip(l, func(s *memory.Store) (bool, error) {
+	others, resent, err := roundTrip(l, func(s *memory.Store) (bool, error) {
 		others, err := s.Release(ctx, h, after)
 		l.note(h.Key, "release %.4s, turn %.4s: %v, others %v", h.Owner, h.Turn, err, others)
 		if err == nil && !l.server.node {
@@ -263,7 +263,7 @@ func (l *link) Release(ctx context.Context, h driver.Hold, after driver.After) (
 		}
 		return others, err
 	})
-	if again && errors.Is(err, driver.ErrLost) {
+	if resent && errors.Is(err, driver.ErrLost) {
 		err = nil // an earlier one has ended it
 	}
 	return others, err
@@ -302,14 +302,14 @@ func (l *link) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 
 // subscribe delivers the server's wake-ups to w. They arrive in order, and some may be lost.
 func (l *link) subscribe(w *watch) {
-	f := l.fate()
-	time.Sleep(f.there)
+	f := l.planDelivery()
+	time.Sleep(f.requestDelay)
 	l.server.mu.Lock()
 	store := l.server.store
 	l.server.mu.Unlock()
 	stop := store.Watch(w.key, func(turn string) {
 		l.note(w.key, "wakes %.4s", turn)
-		if f := l.fate(); !f.lost && !f.mute {
+		if f := l.planDelivery(); !f.lost && !f.replyLost {
 			time.AfterFunc(l.delay, func() { w.wake(turn) })
 		}
 	})

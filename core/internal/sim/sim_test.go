@@ -69,13 +69,13 @@ func name(seed, smaller uint64) string {
 	return fmt.Sprintf("%d/%x", seed, smaller)
 }
 
-// endless is the real time after which a run counts as a livelock. A run normally takes under a second.
-const endless = 5 * time.Minute
+// livelockTimeout is the real time after which a run counts as a livelock. A run normally takes under a second.
+const livelockTimeout = 5 * time.Minute
 
 // simulate runs one world.
 func simulate(t *testing.T, seed, smaller uint64) *world {
 	w := newWorld(seed, smaller)
-	watchdog := time.AfterFunc(endless, func() {
+	watchdog := time.AfterFunc(livelockTimeout, func() {
 		w.checker.mu.Lock()
 		panic(fmt.Sprintf("seed %s does not end: %+v\n%s", name(seed, smaller), w.config, w.checker.history("")))
 	})

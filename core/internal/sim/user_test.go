@@ -117,21 +117,21 @@ func (u *user) run() {
 	for u.process.ctx.Err() == nil && !u.checker.over() {
 		u.act()
 		if u.chance(0.7) {
-			u.rest(u.about(20 * time.Millisecond))
+			u.idle(u.randomDuration(20 * time.Millisecond))
 		} else if u.chance(0.3) {
-			u.rest(u.about(3 * u.pause))
+			u.idle(u.randomDuration(3 * u.pause))
 		}
 	}
 }
 
 func (u *user) chance(p float64) bool { return u.rand.Float64() < p }
 
-// about returns a duration that is usually less than d, and sometimes far more.
-func (u *user) about(d time.Duration) time.Duration {
+// randomDuration returns a duration that is usually less than d, and sometimes far more.
+func (u *user) randomDuration(d time.Duration) time.Duration {
 	return time.Duration(float64(d) * u.rand.ExpFloat64() * u.rand.Float64())
 }
 
-func (u *user) rest(d time.Duration) {
+func (u *user) idle(d time.Duration) {
 	select {
 	case <-time.After(d):
 	case <-u.process.ctx.Done():
@@ -161,7 +161,7 @@ func (u *user) randomRequest() request {
 		a.ttl = u.ttl * time.Duration(1+u.rand.IntN(5))
 	}
 	if u.chance(0.05) {
-		a.maxHold = time.Millisecond + u.about(u.ttl)
+		a.maxHold = time.Millisecond + u.randomDuration(u.ttl)
 	}
 	if u.chance(0.05) {
 		a.job = []string{"one thing", "another"}[u.rand.IntN(2)]
@@ -182,14 +182,14 @@ func (u *user) randomRequest() request {
 	switch {
 	case u.chance(0.3): // does not wait
 	case u.chance(0.3):
-		a.wait = u.about(10 * time.Millisecond)
+		a.wait = u.randomDuration(10 * time.Millisecond)
 	case u.chance(0.5):
-		a.wait = u.about(5 * time.Second)
+		a.wait = u.randomDuration(5 * time.Second)
 	default:
 		a.wait = core.Forever
 	}
 	if u.chance(0.2) {
-		a.leave = 1 + u.about(10*time.Millisecond)
+		a.leave = 1 + u.randomDuration(10*time.Millisecond)
 	}
 	return a
 }
@@ -216,7 +216,7 @@ func (u *user) hold(a request) {
 	u.work(c.all[0])
 	keep := time.Duration(0)
 	if u.chance(0.02) {
-		keep = u.about(time.Second)
+		keep = u.randomDuration(time.Second)
 	}
 	c.release(keep, func() error { return lease.ReleaseAfter(ctx, keep) })
 }
@@ -232,30 +232,30 @@ func (u *user) work(c *claim) {
 	}
 	switch {
 	case u.chance(u.long):
-		wait(u.about(time.Minute))
+		wait(u.randomDuration(time.Minute))
 	case u.chance(0.3): // nothing
 	case u.chance(0.6):
-		wait(u.about(5 * time.Millisecond))
+		wait(u.randomDuration(5 * time.Millisecond))
 	case u.chance(0.5):
-		wait(u.about(c.ttl))
+		wait(u.randomDuration(c.ttl))
 	case u.chance(0.1):
-		u.extend(c, min(core.MaxTTL, u.about(20*c.ttl)))
-		wait(u.about(3 * c.ttl)) // a loss must be noticed although the deadline is far away
+		u.extend(c, min(core.MaxTTL, u.randomDuration(20*c.ttl)))
+		wait(u.randomDuration(3 * c.ttl)) // a loss must be noticed although the deadline is far away
 	case u.chance(0.5):
 		for range 1 + u.rand.IntN(5) {
-			ttl := u.about(c.ttl)
+			ttl := u.randomDuration(c.ttl)
 			u.extend(c, ttl)
 			wait(ttl / 2)
 		}
-		wait(u.about(3 * c.ttl))
+		wait(u.randomDuration(3 * c.ttl))
 	case u.chance(0.5):
-		again, err := u.locks.Acquire(c.lease.Context(), c.key, core.WithTTL(c.ttl))
+		inner, err := u.locks.Acquire(c.lease.Context(), c.key, core.WithTTL(c.ttl))
 		if err == nil {
-			wait(u.about(c.ttl))
-			again.Release(ctx)
+			wait(u.randomDuration(c.ttl))
+			inner.Release(ctx)
 		}
 	default:
-		wait(u.about(5 * c.ttl))
+		wait(u.randomDuration(5 * c.ttl))
 	}
 }
 
@@ -276,7 +276,7 @@ func (u *user) holdAll(a request) {
 		c.release(0, func() error { return nil }) // AcquireAll did it
 		return
 	}
-	u.rest(u.about(5 * time.Millisecond))
+	u.idle(u.randomDuration(5 * time.Millisecond))
 	c.release(0, func() error {
 		leases.Release(ctx)
 		return nil // its error does not say which key failed
@@ -310,12 +310,12 @@ func (u *user) runWorkerPool() {
 
 	var workers sync.WaitGroup
 	for range 3 + u.rand.IntN(3) {
-		work := 2*u.checker.roundTrip + u.about(10*time.Millisecond)
+		work := 2*u.checker.roundTrip + u.randomDuration(10*time.Millisecond)
 		workers.Go(func() {
 			for range 3 {
 				c := u.claims(a)
 				if lease, err := c.Acquire(u.process.ctx, key); err == nil {
-					u.rest(work)
+					u.idle(work)
 					c.release(0, func() error { return lease.Release(u.process.ctx) })
 				}
 			}
@@ -330,7 +330,7 @@ func (u *user) force(key string) {
 	var then time.Time
 	err := u.locks.ForceRelease(context.WithValue(u.process.ctx, forcedAt{}, &then), key)
 	if err == nil {
-		u.rest(u.checker.slack()) // a lease granted just then has to check with the backend
+		u.idle(u.checker.slack()) // a lease granted just then has to check with the backend
 		u.checker.afterForce(u, key, &then)
 	}
 }
@@ -347,7 +347,7 @@ func (u *user) once(a request) {
 		if u.chance(0.3) { // a helper that uses Once on the same key
 			_, _ = core.Once(ctx, u.locks, a.key, keep, func(context.Context) (int, error) { return helperValue, nil })
 		}
-		u.rest(u.about(20 * time.Millisecond))
+		u.idle(u.randomDuration(20 * time.Millisecond))
 		r.expires = time.Now().Add(keep - keep/50) // the reply may be slow
 		if u.chance(0.2) {
 			return 0, errors.New("failed")

@@ -80,7 +80,7 @@ func (w *world) run(*testing.T) {
 		}
 	}
 	w.lived = time.Since(began)
-	time.Sleep(w.aftermath() + 10*w.ttl)
+	time.Sleep(w.recoveryTime() + 10*w.ttl)
 	w.checkLeaks()
 }
 
@@ -99,7 +99,7 @@ func (w *world) start(name string) {
 	}
 	silent := slog.New(slog.DiscardHandler)
 	if w.fallback {
-		backend = newWitness(name, w.checker, fallback.Wrap(backend, fallback.WithLogger(silent)))
+		backend = newFallbackRecorder(name, w.checker, fallback.Wrap(backend, fallback.WithLogger(silent)))
 	}
 	for range w.engines {
 		opts := []core.Option{core.WithLogger(silent), core.WithLabel("the same, so that locks are handed off")}

@@ -1,0 +1,3 @@
+package core_test
+
+type bent = hookedBackend
