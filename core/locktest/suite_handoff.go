@@ -85,19 +85,24 @@ func testForceReleaseDuringHandOff(f *fixture) {
 		}
 		next := f.awaitLease(wakeTimeout, got)
 		f.want(<-forced, nil)
-		other, err := two.Acquire(f.Context(), "k")
-		if err != nil {
-			f.want(err, core.ErrNotAcquired)
+
+		// The waiter got the key before or after the force. Only the backend knows which: a refusal
+		// would not tell, because a fallback also refuses until a forced lease has learned of its loss.
+		info, err := two.Inspect(f.Context(), "k")
+		f.want(err, nil)
+		if info.Held {
+			f.wantBusy(two, "k")
 			f.release(next)
 			continue
 		}
-		select { // somebody else has the key now
+
+		select {
 		case <-next.Context().Done():
 		case <-time.After(wakeTimeout):
-			f.Error("a lease continues after ForceRelease")
+			f.Fatal("a lease continues after ForceRelease")
 		}
-		f.release(other)
-		next.Release(f.Context())
+		f.release(f.acquire(two, "k"))
+		f.want(next.Release(f.Context()), core.ErrLost)
 	}
 }
 
