@@ -17,6 +17,8 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 func TestChain_PanicReachesRecovery(t *testing.T) {
@@ -85,7 +87,7 @@ func TestChain_WaitForInnerLockEnds(t *testing.T) {
 				s := startServer(t, handlers{stream: receive}, lockTenantThenOrder([]grpclock.Option{grpclock.WithLocker(outer)},
 					[]grpclock.Option{grpclock.WithLocker(inner), grpclock.WithAcquire(core.WithWait(core.Forever))}))
 				result := callInBackground(func() error { return call(s) })
-				eventually(t, "it waits", func() bool { return len(inner.Waiting()) == 1 })
+				testwait.Until(t, "it waits", func() bool { return len(inner.Waiting()) == 1 })
 				if err := end(outer, inner); err != nil {
 					t.Fatal(err)
 				}
@@ -137,7 +139,7 @@ func TestBuiltinServices_AreNotLocked(t *testing.T) {
 		"custom":   func(_ context.Context, req any) (string, error) { return "", nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			log := captureLog(t)
+			log := logtest.Capture(t)
 			s := startShop(t, handlers{}, key, grpclock.WithLocker(locktest.New(t)))
 			ctx, cancel := context.WithCancel(context.Background())
 			defer cancel()

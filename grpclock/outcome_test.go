@@ -24,6 +24,7 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // waitForClientToLeave blocks until the transport of the call has ended.
@@ -104,7 +105,7 @@ func TestDetached_EndsAtServerDeadline(t *testing.T) {
 	// An interrupted handler is a failure whatever WithSuccess says, so the retry runs.
 	ctx, cancel := context.WithTimeout(t.Context(), 2*waitTimeout)
 	defer cancel()
-	eventually(t, "a second run", func() bool {
+	testwait.Until(t, "a second run", func() bool {
 		wantStatus(t, s.call(ctx, methodPay, order("42")), codes.DeadlineExceeded, "")
 		return runs.Load() == 2
 	})

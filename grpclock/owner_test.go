@@ -15,6 +15,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -247,7 +248,7 @@ func TestOwnerTokens_RejectionIsLoggedOnce(t *testing.T) {
 			defer lease.Release(t.Context())
 			token := tokenFor(t, lease, secret, methodPay)
 
-			log := captureLog(t)
+			log := logtest.Capture(t)
 			for range 20 {
 				_ = callee.call(withMetadata("latchkit-owner", token), methodPay, order("42"))
 			}

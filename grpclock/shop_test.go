@@ -333,16 +333,6 @@ func await[T any](t testing.TB, c <-chan T, what string) (v T) {
 	return v
 }
 
-// eventually fails unless ok returns true within waitTimeout.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(waitTimeout); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until: %s", what)
-		}
-	}
-}
-
 // withMetadata returns a context that sends the metadata.
 func withMetadata(pairs ...string) context.Context {
 	return metadata.AppendToOutgoingContext(context.Background(), slices.Clone(pairs)...)

@@ -18,6 +18,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // holdKey holds key until the test ends.
@@ -413,7 +414,7 @@ func TestStream_HandlerReturnsWhileReceiverWaits(t *testing.T) {
 			got := make(chan error, 1)
 			s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 				go func() { got <- receive(ss) }()
-				eventually(t, "the receiver waits", func() bool { return locks.inProgress.Load() == 1 })
+				testwait.Until(t, "the receiver waits", func() bool { return locks.inProgress.Load() == 1 })
 				return nil
 			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithWait(core.Forever)))
 			if err := waitForEnd(s.openFollow(context.Background(), order("42"))); err != nil {

@@ -1,13 +1,10 @@
 package grpclock_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,6 +19,8 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 var byOrder = grpclock.Field("order.id")
@@ -44,10 +43,10 @@ func callInBackground(call func() error) <-chan error {
 	return done
 }
 
-// wantFree fails unless key is free within waitTimeout.
+// wantFree waits until key is free.
 func wantFree(t testing.TB, locks *core.Locks, key string) {
 	t.Helper()
-	eventually(t, key+" is free", func() bool {
+	testwait.Until(t, key+" is free", func() bool {
 		info, err := locks.Inspect(context.Background(), key)
 		return err == nil && !info.Held && !info.Completed
 	})
@@ -77,32 +76,6 @@ func TestUnary_InvalidKey(t *testing.T) {
 	if ran {
 		t.Fatal("the handler ran")
 	}
-}
-
-// captureLog collects what slog logs until the test ends.
-func captureLog(t *testing.T) *lockedBuffer {
-	var log lockedBuffer
-	before := slog.Default()
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-	t.Cleanup(func() { slog.SetDefault(before) })
-	return &log
-}
-
-type lockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (l *lockedBuffer) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.Write(p)
-}
-
-func (l *lockedBuffer) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.b.String()
 }
 
 func TestUnary_RejectionStatuses(t *testing.T) {
@@ -144,7 +117,7 @@ func TestUnary_RejectionStatuses(t *testing.T) {
 		"no locker": {code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			log := captureLog(t)
+			log := logtest.Capture(t)
 			opts := []grpclock.Option{grpclock.WithRetryAfter(700 * time.Millisecond)}
 			if c.locker != nil {
 				opts = append(opts, grpclock.WithLocker(c.locker))
@@ -393,7 +366,7 @@ func TestWithReplay_ClientDisconnects(t *testing.T) {
 	if err := await(t, handlerErr, "the handler's end"); err != nil {
 		t.Errorf("setting metadata failed: %v", err)
 	}
-	eventually(t, "the response", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
+	testwait.Until(t, "the response", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
 	if runs != 1 {
 		t.Errorf("paid %d times", runs)
 	}
