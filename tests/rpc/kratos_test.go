@@ -15,6 +15,8 @@ import (
 	"github.com/go-kratos/kratos/v2/transport"
 	kgrpc "github.com/go-kratos/kratos/v2/transport/grpc"
 	khttp "github.com/go-kratos/kratos/v2/transport/http"
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/auth"
+	"github.com/grpc-ecosystem/go-grpc-middleware/v2/interceptors/recovery"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	pb "google.golang.org/grpc/interop/grpc_testing"
@@ -87,6 +89,22 @@ func startKratos(t *testing.T, lock middleware.Middleware, h handler) (client, f
 	}
 }
 
+// kratosStack is a kratos gRPC server for TestStacks. kratos middleware does not cover streams.
+func kratosStack(t *testing.T, config lockConfig, h handler) client {
+	chain := []middleware.Middleware{
+		// Lock is only an adapter from an interceptor to middleware.
+		Lock(recovery.UnaryServerInterceptor(panicToStatus)),
+		Lock(auth.UnaryServerInterceptor(rememberConnection)),
+	}
+	if config.locker != nil {
+		chain = append(chain, Lock(grpclock.UnaryServerInterceptor(grpcKey, config.grpcOptions()...)))
+	}
+
+	server := kgrpc.NewServer(kgrpc.Timeout(2*waitTimeout), kgrpc.Middleware(chain...))
+	pb.RegisterTestServiceServer(server, grpcService{handle: h})
+	return client{unary: grpcClient(t, serveGRPC(t, server.Server)).unary}
+}
+
 func TestKratos_Exclusion(t *testing.T) {
 	t.Parallel()
 	locks := locktest.New(t)
@@ -125,7 +143,7 @@ func TestKratos_Replay(t *testing.T) {
 	})
 
 	withKey := metadata.AppendToOutgoingContext(t.Context(), "idempotency-key", "8e03")
-	for timeout := 200 * time.Millisecond; runs.Load() == 0 && timeout < waitTimeout; timeout *= 2 {
+	for timeout := 50 * time.Millisecond; runs.Load() == 0 && timeout < waitTimeout; timeout *= 2 {
 		ctx, cancel := context.WithTimeout(withKey, timeout)
 		c.unary(ctx, "42")
 		cancel()

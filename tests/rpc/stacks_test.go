@@ -31,11 +31,12 @@ func rememberConnection(ctx context.Context) (context.Context, error) {
 	return context.WithValue(ctx, connectionKey{}, ctx), nil
 }
 
+var panicToStatus = recovery.WithRecoveryHandler(func(p any) error { return status.Errorf(codes.Internal, "%v", p) })
+
 func grpcMiddleware() []grpc.ServerOption {
-	onPanic := recovery.WithRecoveryHandler(func(p any) error { return status.Errorf(codes.Internal, "%v", p) })
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(recovery.UnaryServerInterceptor(onPanic), auth.UnaryServerInterceptor(rememberConnection)),
-		grpc.ChainStreamInterceptor(recovery.StreamServerInterceptor(onPanic), auth.StreamServerInterceptor(rememberConnection)),
+		grpc.ChainUnaryInterceptor(recovery.UnaryServerInterceptor(panicToStatus), auth.UnaryServerInterceptor(rememberConnection)),
+		grpc.ChainStreamInterceptor(recovery.StreamServerInterceptor(panicToStatus), auth.StreamServerInterceptor(rememberConnection)),
 	}
 }
 
@@ -63,6 +64,7 @@ var stacks = map[string]func(*testing.T, lockConfig, handler) client{
 	"grpc-gateway": func(t *testing.T, config lockConfig, h handler) client {
 		return gatewayClient(t, serveGateway(t, serveGRPC(t, newGRPCServer(config, h, grpcMiddleware()...))))
 	},
+	"kratos":            kratosStack,
 	"connect, JSON":     connectStack(connect.ProtocolConnect, connect.WithProtoJSON()),
 	"connect, gRPC":     connectStack(connect.ProtocolGRPC),
 	"connect, gRPC-Web": connectStack(connect.ProtocolGRPCWeb),
@@ -72,6 +74,16 @@ var stacks = map[string]func(*testing.T, lockConfig, handler) client{
 type style struct {
 	respond           handler
 	isStream, isError bool
+
+	needsClientToLeave bool // respond returns only after the client has left
+}
+
+func sendUntilError(c call) (string, error) {
+	for {
+		if err := c.send("a"); err != nil {
+			return "", err
+		}
+	}
 }
 
 var styles = map[string]style{
@@ -81,9 +93,10 @@ var styles = map[string]style{
 	"error":    {respond: func(call) (string, error) { return "", errDeclined }, isError: true},
 	"panic":    {respond: func(call) (string, error) { panic("bug") }, isError: true},
 
-	"stream":       {respond: func(c call) (string, error) { return "", errors.Join(c.send("a"), c.send("b")) }, isStream: true},
-	"empty stream": {respond: func(call) (string, error) { return "", nil }, isStream: true},
-	"stream error": {respond: func(call) (string, error) { return "", errDeclined }, isStream: true, isError: true},
+	"stream":         {respond: func(c call) (string, error) { return "", errors.Join(c.send("a"), c.send("b")) }, isStream: true},
+	"endless stream": {respond: sendUntilError, isStream: true, needsClientToLeave: true},
+	"empty stream":   {respond: func(call) (string, error) { return "", nil }, isStream: true},
+	"stream error":   {respond: func(call) (string, error) { return "", errDeclined }, isStream: true, isError: true},
 }
 
 type clientBehavior string
@@ -115,6 +128,9 @@ func (s *scenario) handle(c call) (string, error) {
 		if err := c.ctx.Err(); s.detached && err != nil {
 			return "", err
 		}
+	}
+	if s.needsClientToLeave && s.runs.Load() > 1 {
+		return "", nil // checkRetry reports the second run.
 	}
 	return s.respond(c)
 }
@@ -149,6 +165,9 @@ func TestStacks(t *testing.T) {
 					}
 
 					for _, behavior := range []clientBehavior{reads, hangsUp, timesOut} {
+						if style.needsClientToLeave && behavior == reads {
+							continue
+						}
 						orders++
 						order, s := strconv.Itoa(orders), &scenario{style: style, behavior: behavior, detached: config.replay > 0}
 						first, hangUp := context.WithCancel(t.Context())
@@ -159,7 +178,7 @@ func TestStacks(t *testing.T) {
 							t.Run(styleName+"/"+string(behavior), func(t *testing.T) {
 								defer hangUp()
 								s.callFirst(first, func(ctx context.Context) { lockedCall(ctx, order) })
-								s.checkRetry(t, lockedCall(t.Context(), order), unlockedCall(t.Context(), styleName))
+								s.checkRetry(t, lockedCall(t.Context(), order), func() result { return unlockedCall(t.Context(), styleName) })
 							})
 						})
 					}
@@ -184,18 +203,43 @@ func (s *scenario) callFirst(ctx context.Context, call func(context.Context)) {
 	}
 }
 
-func (s *scenario) checkRetry(t *testing.T, got, unlocked result) {
-	want, wantRuns := unlocked.asReplay(), int32(1)
+func (s *scenario) checkRetry(t *testing.T, got result, callUnlocked func() result) {
+	var want result
+	wantRuns := int32(1)
 	switch {
 	case s.isError:
 		// callFirst may have run the handler more than once.
-		want, wantRuns = unlocked, max(2, s.runs.Load())
+		want, wantRuns = callUnlocked(), max(2, s.runs.Load())
 	case s.isStream || !s.detached:
 		want = result{code: codes.AlreadyExists, reason: grpclock.ReasonCompleted, message: "the request was completed before"}
+	default:
+		want = callUnlocked().asReplay()
 	}
 
 	if runs := s.runs.Load(); got != want || runs != wantRuns {
 		t.Errorf("the retry got %+v after %d runs, want %+v after %d", got, runs, want, wantRuns)
+	}
+}
+
+// abandonAt runs call in another goroutine, as a timeout middleware does, and gives up on it when
+// expired receives a value.
+func abandonAt[T any](ctx context.Context, expired <-chan struct{}, call func(context.Context) (T, error)) (resp T, err error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = call(ctx)
+		done <- err
+	}()
+
+	select {
+	case err := <-done:
+		return result, err
+	case <-expired:
+		return resp, context.DeadlineExceeded
 	}
 }
 
@@ -204,41 +248,44 @@ func (s *scenario) checkRetry(t *testing.T, got, unlocked result) {
 func TestStacks_OuterTimeout(t *testing.T) {
 	t.Parallel()
 	expired := make(chan struct{})
-	abandon := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-
-		var resp any
-		done := make(chan error, 1)
-		go func() {
-			var err error
-			resp, err = h(ctx, req)
-			done <- err
-		}()
-		select {
-		case err := <-done:
-			return resp, err
-		case <-expired:
-			return nil, status.Error(codes.DeadlineExceeded, "timeout")
+	grpcTimeout := grpc.ChainUnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, h grpc.UnaryHandler) (any, error) {
+		return abandonAt(ctx, expired, func(ctx context.Context) (any, error) { return h(ctx, req) })
+	})
+	connectTimeout := connect.WithInterceptors(connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
+		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
+			return abandonAt(ctx, expired, func(ctx context.Context) (connect.AnyResponse, error) { return next(ctx, req) })
 		}
-	}
+	}))
 
-	var runs atomic.Int32
-	finish := make(chan struct{})
-	config := lockConfig{locker: locktest.New(t), replay: time.Hour, wait: waitTimeout}
-	c := grpcClient(t, serveGRPC(t, newGRPCServer(config, func(c call) (string, error) {
-		runs.Add(1)
-		expired <- struct{}{}
-		<-finish
-		return pay(c)
-	}, grpc.ChainUnaryInterceptor(abandon))))
+	for name, start := range map[string]func(*testing.T, lockConfig, handler) client{
+		"grpc-go": func(t *testing.T, config lockConfig, h handler) client {
+			return grpcClient(t, serveGRPC(t, newGRPCServer(config, h, grpcTimeout)))
+		},
+		"connect": func(t *testing.T, config lockConfig, h handler) client {
+			return connectClient(t, serveHTTP(t, newConnectHandler(config, h, connectTimeout)), connect.ProtocolConnect)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var runs atomic.Int32
+			finish := make(chan struct{})
+			c := start(t, lockConfig{locker: locktest.New(t), replay: time.Hour, wait: waitTimeout}, func(c call) (string, error) {
+				// Set the metadata first, because connect reads it as soon as the middleware returns.
+				text, err := pay(c)
+				if runs.Add(1) == 1 {
+					expired <- struct{}{}
+				}
+				<-finish
+				return text, errors.Join(err, c.ctx.Err())
+			})
 
-	if first := c.unary(t.Context(), "42"); first.code != codes.DeadlineExceeded {
-		t.Errorf("the first call got %+v", first)
-	}
-	close(finish)
-	if retry := c.unary(t.Context(), "42"); retry != paid("42").asReplay() || runs.Load() != 1 {
-		t.Errorf("the retry got %+v after %d runs", retry, runs.Load())
+			if first := c.unary(t.Context(), "42"); first.code != codes.DeadlineExceeded {
+				t.Errorf("the first call got %+v", first)
+			}
+			close(finish)
+			if retry := c.unary(t.Context(), "42"); retry != paid("42").asReplay() || runs.Load() != 1 {
+				t.Errorf("the retry got %+v after %d runs", retry, runs.Load())
+			}
+		})
 	}
 }
 
