@@ -48,8 +48,14 @@ func (c *Cluster) setEpochs() {
 func (c *Cluster) assignSlots(masters int) {
 	c.t.Helper()
 	for i, n := range c.nodes[:masters] {
+		first, last := i*slots/masters, (i+1)*slots/masters-1
+		if !n.Before(7, 0) {
+			c.must(n, "CLUSTER", "ADDSLOTSRANGE", first, last)
+			continue
+		}
+
 		args := []any{"CLUSTER", "ADDSLOTS"}
-		for slot := i * slots / masters; slot < (i+1)*slots/masters; slot++ {
+		for slot := first; slot <= last; slot++ {
 			args = append(args, slot)
 		}
 		c.must(n, args...)
@@ -65,7 +71,7 @@ func (c *Cluster) meetAll() {
 		}
 	}
 	mustPoll(c.t, "nodes to meet", func() error {
-		return c.each(func(n *Server) error {
+		return c.checkAll(func(n *Server) error {
 			v, err := n.view()
 			if err == nil && len(v.nodes) != len(c.nodes) {
 				err = fmt.Errorf("knows %d nodes of %d", len(v.nodes), len(c.nodes))
@@ -75,10 +81,10 @@ func (c *Cluster) meetAll() {
 	})
 }
 
-func (c *Cluster) attachReplicas(masters, each int) {
+func (c *Cluster) attachReplicas(masters, perMaster int) {
 	c.t.Helper()
 	for i, n := range c.nodes[masters:] {
-		master := c.nodes[i/each]
+		master := c.nodes[i/perMaster]
 		id := c.id(master)
 		mustPoll(c.t, fmt.Sprint("replica of ", master), func() error {
 			return n.do("CLUSTER", "REPLICATE", id).Err()
@@ -90,7 +96,7 @@ func (c *Cluster) attachReplicas(masters, each int) {
 // sync.
 func (c *Cluster) WaitOK() {
 	c.t.Helper()
-	mustPoll(c.t, "a healthy cluster", func() error { return c.each((*Server).checkClusterOK) })
+	mustPoll(c.t, "a healthy cluster", func() error { return c.checkAll((*Server).checkClusterOK) })
 }
 
 func (s *Server) checkClusterOK() error {
@@ -105,7 +111,7 @@ func (s *Server) checkClusterOK() error {
 	if err != nil {
 		return err
 	}
-	if v.self().master() {
+	if v.ownNode().isMaster() {
 		return nil
 	}
 	return s.checkReplicating()
@@ -148,8 +154,8 @@ func (c *Cluster) NewClient(mod func(*redis.ClusterOptions)) *redis.ClusterClien
 	return rdb
 }
 
-// each calls check for every running node, and returns the first error.
-func (c *Cluster) each(check func(*Server) error) error {
+// checkAll calls check for every running node, and returns the first error.
+func (c *Cluster) checkAll(check func(*Server) error) error {
 	for _, n := range c.running() {
 		if err := check(n); err != nil {
 			return fmt.Errorf("%v: %w", n, err)

@@ -30,7 +30,7 @@ func (c *Cluster) slotOwner(slot int) *Server {
 		if err != nil {
 			continue
 		}
-		if me := v.self(); me.master() && me.serves(slot) && me.epoch > epoch {
+		if me := v.ownNode(); me.isMaster() && me.serves(slot) && me.epoch > epoch {
 			best, epoch = n, me.epoch
 		}
 	}
@@ -66,7 +66,7 @@ func (c *Cluster) WaitFailover(key string, old *Server) *Server {
 
 // checkAgreement returns nil if every running node sees master as the owner of slot.
 func (c *Cluster) checkAgreement(slot int, master *Server) error {
-	return c.each(func(n *Server) error {
+	return c.checkAll(func(n *Server) error {
 		v, err := n.view()
 		if err == nil && v.owner(slot) != master.port {
 			err = fmt.Errorf("thinks that port %d serves slot %d", v.owner(slot), slot)
@@ -82,7 +82,7 @@ func (c *Cluster) replicaOf(master *Server) *Server {
 	var replica *Server
 	mustPoll(c.t, fmt.Sprint("a replica of ", master), func() error {
 		for _, n := range c.running() {
-			if v, err := n.view(); err == nil && v.self().masterID == id {
+			if v, err := n.view(); err == nil && v.ownNode().masterID == id {
 				replica = n
 				return nil
 			}

@@ -1,7 +1,6 @@
 package redistest_test
 
 import (
-	"context"
 	"os"
 	"testing"
 	"time"
@@ -10,20 +9,14 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if victim := os.Getenv(victimEnv); victim != "" {
+	if os.Getenv(childEnv) != "" {
 		os.Exit(m.Run()) // see reap_test.go
 	}
 	leakcheck.Main(m)
 }
 
-func bg(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// within fails the test when try has no success in time.
-func within(t *testing.T, limit time.Duration, try func() error) {
+// retryFor calls try until it succeeds, and fails the test after limit.
+func retryFor(t *testing.T, limit time.Duration, try func() error) {
 	t.Helper()
 	deadline := time.Now().Add(limit)
 	err := try()

@@ -9,15 +9,6 @@ type Migration struct {
 	slot int
 }
 
-// MigrateSlot moves the slot of key, with all its keys, to another master.
-func (c *Cluster) MigrateSlot(key string) (from, to *Server) {
-	c.t.Helper()
-	m := c.StartMigration(key)
-	m.MoveKeys()
-	m.Finish()
-	return m.From, m.To
-}
-
 // StartMigration marks the slot of key as migrating to another master. It moves no keys.
 func (c *Cluster) StartMigration(key string) *Migration {
 	c.t.Helper()
@@ -63,7 +54,7 @@ func (m *Migration) Finish() {
 func (c *Cluster) masters() []*Server {
 	var all []*Server
 	for _, n := range c.running() {
-		if v, err := n.view(); err == nil && v.self().master() {
+		if v, err := n.view(); err == nil && v.ownNode().isMaster() {
 			all = append(all, n)
 		}
 	}
@@ -74,7 +65,7 @@ func (c *Cluster) masters() []*Server {
 func (c *Cluster) otherMaster(not *Server) *Server {
 	c.t.Helper()
 	for _, n := range c.masters() {
-		if v, err := n.view(); err == nil && n != not && len(v.self().slots) > 0 {
+		if v, err := n.view(); err == nil && n != not && len(v.ownNode().slots) > 0 {
 			return n
 		}
 	}

@@ -1,6 +1,7 @@
 package redistest
 
 import (
+	"bytes"
 	"crypto/tls"
 	"net"
 	"sync"
@@ -207,13 +208,13 @@ func (p *Proxy) forward(to, from net.Conn, direction int) {
 	chunks := make(chan chunk, 1024)
 	p.running.Go(func() {
 		defer close(chunks)
+		data := make([]byte, 16<<10)
 		for {
-			data := make([]byte, 16<<10)
 			n, err := from.Read(data)
 			if err != nil {
 				return
 			}
-			chunks <- chunk{data[:n], time.Now().Add(p.delayOf(direction))}
+			chunks <- chunk{bytes.Clone(data[:n]), time.Now().Add(p.delayOf(direction))}
 		}
 	})
 	for next := range chunks {

@@ -13,12 +13,12 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// victimEnv tells a copy of this test binary in which way to die.
-const victimEnv = "REDISTEST_VICTIM"
+// childEnv tells a copy of this test binary in which way to die.
+const childEnv = "REDISTEST_CHILD"
 
-// TestVictim does nothing unless it was started by TestServersEndWithTheirTest.
-func TestVictim(t *testing.T) {
-	way := os.Getenv(victimEnv)
+// TestChildProcess does nothing unless it was started by TestServersEndWithTheirTest.
+func TestChildProcess(t *testing.T) {
+	way := os.Getenv(childEnv)
 	if way == "" {
 		return
 	}
@@ -39,8 +39,8 @@ func TestServersEndWithTheirTest(t *testing.T) {
 	redistest.Start(t) // skips where there is no Redis
 	for _, way := range []string{"panic", "panic in a goroutine", "exit", "kill"} {
 		t.Run(way, func(t *testing.T) {
-			cmd := exec.Command(os.Args[0], "-test.run=^TestVictim$")
-			cmd.Env = append(os.Environ(), victimEnv+"="+way, "TMPDIR="+t.TempDir())
+			cmd := exec.Command(os.Args[0], "-test.run=^TestChildProcess$")
+			cmd.Env = append(os.Environ(), childEnv+"="+way, "TMPDIR="+t.TempDir())
 			out, err := cmd.StdoutPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -53,7 +53,7 @@ func TestServersEndWithTheirTest(t *testing.T) {
 				_ = cmd.Process.Kill()
 			}
 			_ = cmd.Wait()
-			within(t, 10*time.Second, func() error { return gone(addr) })
+			retryFor(t, 10*time.Second, func() error { return checkNotListening(addr) })
 		})
 	}
 }
@@ -65,11 +65,11 @@ func firstAddr(t *testing.T, lines *bufio.Scanner) string {
 			return addr
 		}
 	}
-	t.Fatal("the victim did not start its server")
+	t.Fatal("the child process did not start its server")
 	return ""
 }
 
-func gone(addr string) error {
+func checkNotListening(addr string) error {
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		return nil

@@ -9,13 +9,13 @@ import (
 )
 
 func TestSentinel(t *testing.T) {
-	slow(t)
+	parallelUnlessShort(t)
 	s := redistest.StartSentinel(t, 2, 3)
 	rdb := s.Client()
-	if err := rdb.Set(bg(t), "key", "value", 0).Err(); err != nil {
+	if err := rdb.Set(t.Context(), "key", "value", 0).Err(); err != nil {
 		t.Fatal(err)
 	}
-	if n := rdb.Wait(bg(t), 2, 5*time.Second).Val(); n != 2 {
+	if n := rdb.Wait(t.Context(), 2, 5*time.Second).Val(); n != 2 {
 		t.Fatalf("%d replicas have it, want 2", n)
 	}
 
@@ -32,8 +32,8 @@ func TestSentinel(t *testing.T) {
 	if third == second {
 		t.Errorf("%v is dead and master", second)
 	}
-	if got := third.Client().Get(bg(t), "key").Val(); got != "value" {
+	if got := third.Client().Get(t.Context(), "key").Val(); got != "value" {
 		t.Errorf("after two failovers: %q", got)
 	}
-	within(t, 20*time.Second, func() error { return rdb.Set(bg(t), "key", "new", 0).Err() })
+	retryFor(t, 20*time.Second, func() error { return rdb.Set(t.Context(), "key", "new", 0).Err() })
 }

@@ -16,13 +16,13 @@ func TestServersAreIndependent(t *testing.T) {
 	servers := redistest.StartN(t, 3)
 	for _, s := range servers {
 		rdb := s.Client()
-		if n := rdb.DBSize(bg(t)).Val(); n != 0 {
+		if n := rdb.DBSize(t.Context()).Val(); n != 0 {
 			t.Errorf("%v starts with %d keys", s, n)
 		}
-		rdb.Set(bg(t), "key", s.Addr(), 0)
+		rdb.Set(t.Context(), "key", s.Addr(), 0)
 	}
 	for _, s := range servers {
-		if got := s.Client().Get(bg(t), "key").Val(); got != s.Addr() {
+		if got := s.Client().Get(t.Context(), "key").Val(); got != s.Addr() {
 			t.Errorf("%v holds %q", s, got)
 		}
 	}
@@ -30,56 +30,54 @@ func TestServersAreIndependent(t *testing.T) {
 
 func TestArgs(t *testing.T) {
 	s := redistest.Start(t, redistest.WithArgs("--maxmemory", "2mb"))
-	if got := s.Client().ConfigGet(bg(t), "maxmemory").Val()["maxmemory"]; got != "2097152" {
+	if got := s.Client().ConfigGet(t.Context(), "maxmemory").Val()["maxmemory"]; got != "2097152" {
 		t.Errorf("maxmemory is %q", got)
 	}
 }
 
 func TestPauseAndResume(t *testing.T) {
 	s := redistest.Start(t)
-	rdb := s.NewClient(impatient)
-	if err := rdb.Ping(bg(t)).Err(); err != nil {
-		t.Fatal(err)
-	}
+	rdb := s.NewClient(failFast)
+	retryFor(t, 5*time.Second, func() error { return rdb.Ping(t.Context()).Err() })
 	s.Pause()
-	if err := rdb.Ping(bg(t)).Err(); err == nil {
-		t.Error("a paused server answers")
+	if err := rdb.Ping(t.Context()).Err(); err == nil {
+		t.Error("a paused server replies")
 	}
 	s.Resume()
-	within(t, 5*time.Second, func() error { return rdb.Ping(bg(t)).Err() })
+	retryFor(t, 5*time.Second, func() error { return rdb.Ping(t.Context()).Err() })
 }
 
-func TestRestartForgets(t *testing.T) {
+func TestRestart_LosesData(t *testing.T) {
 	s := redistest.Start(t)
-	s.Client().Set(bg(t), "key", "value", 0)
+	s.Client().Set(t.Context(), "key", "value", 0)
 	addr, pid := s.Addr(), s.Pid()
 
 	s.Kill()
 	if s.Pid() != 0 {
 		t.Errorf("killed, and pid %d runs", s.Pid())
 	}
-	if err := s.NewClient(impatient).Ping(bg(t)).Err(); err == nil {
-		t.Error("a killed server answers")
+	if err := s.NewClient(failFast).Ping(t.Context()).Err(); err == nil {
+		t.Error("a killed server replies")
 	}
 	s.Restart()
 	if s.Addr() != addr || s.Pid() == pid || s.Pid() == 0 {
 		t.Errorf("restarted on %s with pid %d, was %s and %d", s.Addr(), s.Pid(), addr, pid)
 	}
-	if err := s.Client().Get(bg(t), "key").Err(); !errors.Is(err, redis.Nil) {
-		t.Errorf("remembers: %v", err)
+	if err := s.Client().Get(t.Context(), "key").Err(); !errors.Is(err, redis.Nil) {
+		t.Errorf("the key has survived: %v", err)
 	}
 }
 
-func TestPersistenceRemembers(t *testing.T) {
+func TestWithPersistence_KeepsData(t *testing.T) {
 	s := redistest.Start(t, redistest.WithPersistence())
-	s.Client().Set(bg(t), "key", "value", 0)
+	s.Client().Set(t.Context(), "key", "value", 0)
 	s.Kill()
 	s.Restart()
-	if got := s.Client().Get(bg(t), "key").Val(); got != "value" {
+	if got := s.Client().Get(t.Context(), "key").Val(); got != "value" {
 		t.Errorf("after Restart: %q", got)
 	}
 	s.RestartEmpty()
-	if n := s.Client().DBSize(bg(t)).Val(); n != 0 {
+	if n := s.Client().DBSize(t.Context()).Val(); n != 0 {
 		t.Errorf("after RestartEmpty: %d keys", n)
 	}
 }
@@ -88,7 +86,7 @@ func TestPausedServerRestartsAndStops(t *testing.T) {
 	s := redistest.Start(t)
 	s.Pause()
 	s.Restart()
-	if err := s.Client().Ping(bg(t)).Err(); err != nil {
+	if err := s.Client().Ping(t.Context()).Err(); err != nil {
 		t.Error(err)
 	}
 	s.Pause()

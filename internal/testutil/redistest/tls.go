@@ -63,6 +63,9 @@ func (c *Certificate) Config() *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{c.pair}, RootCAs: roots, ServerName: "127.0.0.1"}
 }
 
+// Files returns the paths of the certificate and of its key, in PEM format.
+func (c *Certificate) Files() (certFile, keyFile string) { return c.certFile, c.keyFile }
+
 // StartTLS starts a server that also listens on tlsAddr, where it requires TLS and a client
 // certificate.
 func StartTLS(t testing.TB, c *Certificate) (s *Server, tlsAddr string) {

@@ -38,8 +38,8 @@ func parseNode(f []string) nodeInfo {
 	return nodeInfo{id: f[0], port: port, flags: f[2], masterID: f[3], epoch: epoch, slots: f[8:]}
 }
 
-// self returns the node whose view this is.
-func (v view) self() nodeInfo {
+// ownNode returns the node whose view this is.
+func (v view) ownNode() nodeInfo {
 	for _, n := range v.nodes {
 		if strings.Contains(n.flags, "myself") {
 			return n
@@ -51,14 +51,14 @@ func (v view) self() nodeInfo {
 // owner returns the port of the node that serves slot, or 0.
 func (v view) owner(slot int) int {
 	for _, n := range v.nodes {
-		if n.master() && n.serves(slot) {
+		if n.isMaster() && n.serves(slot) {
 			return n.port
 		}
 	}
 	return 0
 }
 
-func (n nodeInfo) master() bool { return strings.Contains(n.flags, "master") }
+func (n nodeInfo) isMaster() bool { return strings.Contains(n.flags, "master") }
 
 func (n nodeInfo) serves(slot int) bool {
 	for _, r := range n.slots {

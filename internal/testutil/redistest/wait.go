@@ -10,23 +10,27 @@ import (
 )
 
 const (
-	pollInterval = 10 * time.Millisecond
+	minPollInterval = 5 * time.Millisecond
+	maxPollInterval = 100 * time.Millisecond
+
 	startTimeout = 20 * time.Second // for one server, on a machine that is busy with other packages' tests
 	groupTimeout = 60 * time.Second // for servers that have to discover each other
 )
 
 // poll calls try until it returns nil. After limit it returns the last error.
 func poll(limit time.Duration, try func() error) error {
-	deadline := time.Now().Add(limit)
+	began := time.Now()
 	for {
 		err := try()
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > limit {
 			return fmt.Errorf("after %v: %w", limit, err)
 		}
-		time.Sleep(pollInterval)
+
+		// Most attempts open connections, which is too dear to repeat constantly for seconds.
+		time.Sleep(min(max(time.Since(began)/8, minPollInterval), maxPollInterval))
 	}
 }
 

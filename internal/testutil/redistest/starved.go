@@ -1,0 +1,130 @@
+package redistest
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+const (
+	maxAttempts = 4
+
+	// The process counts as starved once its timers have been late by starvationLimit in total. A
+	// delay below timerNoise is normal, and is not added.
+	starvationLimit = 100 * time.Millisecond
+	timerNoise      = 5 * time.Millisecond
+)
+
+// RetryIfStarved runs a test whose outcome depends on real timeouts, such as that of a call to
+// Redis. Those also expire when a busy machine does not run the process. So if the test fails while
+// the process was measurably starved of CPU, it runs again, four times at most. Any other failure
+// counts at once.
+//
+// Each attempt has its own Name, from which it can derive keys on a shared server.
+func RetryIfStarved(t testing.TB, test func(t testing.TB)) {
+	t.Helper()
+	retryIfStarved(t, measureStarvation, test)
+}
+
+func retryIfStarved(t testing.TB, measure func(func()) time.Duration, test func(t testing.TB)) {
+	t.Helper()
+	for n := 1; ; n++ {
+		a := &attempt{TB: t, number: n}
+		delay := measure(func() { test(a) })
+		if a.skipped {
+			t.SkipNow()
+		}
+		if !a.Failed() {
+			return
+		}
+
+		report := strings.Join(a.failures, "\n")
+		if delay < starvationLimit || n == maxAttempts {
+			t.Fatalf("attempt %d failed, with timers late by %v:\n%s", n, delay, report)
+		}
+		t.Logf("attempt %d is repeated, because timers were late by %v:\n%s", n, delay, report)
+	}
+}
+
+// measureStarvation calls f, and returns by how much a periodic timer was late meanwhile.
+func measureStarvation(f func()) (total time.Duration) {
+	const period = 10 * time.Millisecond
+
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f()
+	}()
+
+	for running := true; running; {
+		began := time.Now()
+		select {
+		case <-done:
+			running = false
+		case <-time.After(period):
+		}
+		if late := time.Since(began) - period; late > timerNoise {
+			total += late
+		}
+	}
+	return total
+}
+
+// attempt is a test that records its failures instead of reporting them.
+type attempt struct {
+	testing.TB
+	number int
+
+	mu       sync.Mutex
+	failures []string
+	skipped  bool
+}
+
+func (a *attempt) Name() string { return fmt.Sprint(a.TB.Name(), "#", a.number) }
+
+func (a *attempt) Failed() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.failures) > 0
+}
+
+// record adds a failure, with the lines of the test files that have led to it.
+func (a *attempt) record(text string) {
+	var where string
+	for skip := 0; ; skip++ {
+		_, file, line, ok := runtime.Caller(skip)
+		if !ok {
+			break
+		}
+		if strings.HasSuffix(file, "_test.go") {
+			where = fmt.Sprintf("%s:%d: %s", file[strings.LastIndexByte(file, '/')+1:], line, where)
+		}
+	}
+
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.failures = append(a.failures, where+text)
+}
+
+func (a *attempt) Fail()                             { a.record("failed") }
+func (a *attempt) Error(args ...any)                 { a.record(fmt.Sprint(args...)) }
+func (a *attempt) Errorf(format string, args ...any) { a.record(fmt.Sprintf(format, args...)) }
+func (a *attempt) FailNow()                          { a.Fatal("failed") }
+func (a *attempt) Fatalf(format string, args ...any) { a.Fatal(fmt.Sprintf(format, args...)) }
+
+func (a *attempt) Fatal(args ...any) {
+	a.Error(args...)
+	runtime.Goexit()
+}
+
+func (a *attempt) Skipf(format string, args ...any) { a.Skip(fmt.Sprintf(format, args...)) }
+func (a *attempt) SkipNow()                         { a.Skip() }
+
+func (a *attempt) Skip(args ...any) {
+	a.Log(args...)
+	a.skipped = true
+	runtime.Goexit()
+}
