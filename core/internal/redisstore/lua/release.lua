@@ -55,7 +55,10 @@ if not isOnlyHolder then
     keep = math.max(keep, state.left or 0)
     call('PEXPIRE', lock, keep)
     call('SET', lock, state.kind and state.value or done, 'PX', keep)
-  elseif not isRetry then
+  elseif isRetry then
+    -- From Redis 7.2, WAIT returns at once on a connection that has written nothing.
+    call('PEXPIRE', lock, math.max(call('PTTL', lock), 1))
+  else
     -- A set whose holders have all expired frees the key without a wake-up, so send one now.
     reply = lossReason(state)
     changed = state.set and not state.kind and call('DEL', lock) == 1
