@@ -9,9 +9,6 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// sentinelAddr is what go-redis puts into Options.Addr of a client made by NewFailoverClient.
-const sentinelAddr = "FailoverClient"
-
 // multiDBClient matches *redis.MultiDBClient, which exists since go-redis 9.24.
 type multiDBClient interface{ ActiveDatabaseID() int }
 
@@ -27,7 +24,12 @@ func checkClient(rdb redis.UniversalClient) error {
 	if isNil(rdb) {
 		return unsafeClient("the Redis client is nil")
 	}
-	switch rdb.(type) {
+	switch client := rdb.(type) {
+	case *redis.Client:
+		if o := failoverOptions(client); o != nil && o.ReplicaOnly {
+			return unsafeClient("the Sentinel client connects to replicas, which cannot grant locks: " +
+				"use a client without ReplicaOnly or ReadOnly")
+		}
 	case *redis.Ring:
 		return unsafeClient("%T moves keys off a server that is briefly unreachable, which allows two holders: %s", rdb, advice)
 	case multiDBClient:
