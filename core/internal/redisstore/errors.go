@@ -114,7 +114,7 @@ func (rt *router) diagnose(r *request, err error) (outage bool, hint string) {
 	if result.state == stateUp && result.hint == "" {
 		result.hint = "the server is up: check the client's pool, credentials and network path"
 		if r.server.health.master != nil {
-			// A wrapped client retries READONLY by itself, and far away that takes all the time.
+			// A wrapped client retries READONLY by itself, which can take all the time.
 			result.hint += ", and that neither ReadOnly nor ReplicaOnly is set"
 		}
 	}

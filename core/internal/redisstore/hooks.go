@@ -18,6 +18,8 @@ type hookEffect struct {
 	// rewritesKeys is set if any key was changed. Each request is then one script, sent alone
 	// through the user's client.
 	rewritesKeys bool
+	// key is what the key of the dry run's script has become.
+	key string
 	// prefix is what the hooks put before the keys of a script, if that is all they do.
 	prefix string
 	// keepsSuffix reports whether prefix describes the change.
@@ -58,7 +60,7 @@ func argText(arg any) string {
 
 // newHookEffect derives the effect from what the hooks made of the scripts on key.
 func newHookEffect(key string, eval, evalSha scriptArgs) hookEffect {
-	effect := hookEffect{rewritesKeys: eval.key != key}
+	effect := hookEffect{rewritesKeys: eval.key != key, key: eval.key}
 	if prefix, ok := strings.CutSuffix(eval.key, key); ok {
 		effect.prefix, effect.keepsSuffix = prefix, true
 	}
@@ -80,7 +82,7 @@ func clientHookEffect(ctx context.Context, client *redis.Client, key string) hoo
 	intercepted := &interceptor{}
 	conn.AddHook(intercepted)
 
-	// A command that another hook answers by itself is never intercepted, and counts as unchanged.
+	// A command that another hook handles by itself is never intercepted, and counts as unchanged.
 	run := func(cmd redis.Cmder) scriptArgs {
 		intercepted.script = scriptArgsOf(cmd)
 		_ = conn.Process(ctx, cmd)

@@ -36,6 +36,10 @@ type router struct {
 	detectHooks func(ctx context.Context, key string) hookEffect
 	detectOnce  sync.Once
 	detected    chan struct{}
+	dryRunKey   string
+	// unseenValues are the context keys that the hooks look up, and that no dry run has had a value
+	// for. It may be nil.
+	unseenValues atomic.Pointer[[]any]
 
 	counterPerSlot atomic.Bool // each slot has its own fence counter, and no command crosses slots
 	counterKnown   atomic.Bool // a script has shown whether counterPerSlot is needed
@@ -82,47 +86,15 @@ func (rt *router) prepare(r *request) error {
 			return rt.classifyError(r, err)
 		}
 	}
-	if !rt.hooksKnown.Load() && !rt.awaitHooks(r) {
+	if err := rt.examineHooks(r); err != nil {
 		r.server = nil
-		return rt.classifyError(r, errAbandoned)
+		return rt.classifyError(r, err)
 	}
 
 	if rt.cluster != nil && rt.hooks.prefix != "" {
 		r.keys = r.keys.behind(rt.hooks.prefix)
 	}
 	return rt.checkHooks(r)
-}
-
-// awaitHooks reports whether the effect of the client's hooks became known before r's deadline.
-func (rt *router) awaitHooks(r *request) bool {
-	rt.detectOnce.Do(func() {
-		rt.detected = make(chan struct{})
-		ctx, key := context.WithoutCancel(r.ctx), r.keys.companion(neverStored)
-		go func() {
-			defer close(rt.detected)
-			rt.hooks = recoverHookPanic(func() hookEffect { return rt.detectHooks(ctx, key) })
-			rt.hooksKnown.Store(true)
-		}()
-	})
-
-	timer := time.NewTimer(time.Until(r.deadline))
-	defer timer.Stop()
-	select {
-	case <-rt.detected:
-		return true
-	case <-timer.C:
-		return false
-	}
-}
-
-// recoverHookPanic calls detect. If a hook panics, it is assumed to rewrite keys.
-func recoverHookPanic(detect func() hookEffect) (effect hookEffect) {
-	defer func() {
-		if recover() != nil {
-			effect = hookEffect{rewritesKeys: true}
-		}
-	}()
-	return detect()
 }
 
 // rewritesKeys reports whether the client is known to rewrite keys.
