@@ -14,8 +14,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// allow applies the nth ACL line of docs/redis.md to the server.
-func allow(t *testing.T, server *redistest.Server, n int) {
+// applyDocumentedACL applies the nth ACL line of docs/redis.md to the server.
+func applyDocumentedACL(t testing.TB, server *redistest.Server, n int) {
 	t.Helper()
 	page, err := os.ReadFile("../../../docs/redis.md")
 	if err != nil {
@@ -31,19 +31,19 @@ func allow(t *testing.T, server *redistest.Server, n int) {
 // The documented ACL is enough, so locks work on every service that allows these commands.
 func TestConformance_Server(t *testing.T) {
 	server := redistest.Start(t)
-	allow(t, server, 0)
-	run(t, server.NewClient(func(o *redis.Options) { o.Username, o.Password = "locks", "secret" }))
+	applyDocumentedACL(t, server, 0)
+	runConformance(t, server.NewClient(func(o *redis.Options) { o.Username, o.Password = "locks", "secret" }))
 }
 
 func TestConformance_Cluster(t *testing.T) {
-	run(t, documentedClient(t, redistest.StartCluster(t, 3, 0)))
+	runConformance(t, documentedClient(t, redistest.StartCluster(t, 3, 0)))
 }
 
 // documentedClient returns a client with the documented ACL for a Cluster.
-func documentedClient(t *testing.T, cluster *redistest.Cluster) *redis.ClusterClient {
+func documentedClient(t testing.TB, cluster *redistest.Cluster) *redis.ClusterClient {
 	for _, node := range cluster.Nodes() {
-		allow(t, node, 0)
-		allow(t, node, 1)
+		applyDocumentedACL(t, node, 0)
+		applyDocumentedACL(t, node, 1)
 	}
 	return cluster.NewClient(func(o *redis.ClusterOptions) { o.Username, o.Password = "locks", "secret" })
 }
@@ -53,7 +53,7 @@ func TestACL_OptionalCommands(t *testing.T) {
 	cluster := redistest.StartCluster(t, 1, 1)
 	for _, node := range cluster.Nodes() {
 		for line := range 3 {
-			allow(t, node, line)
+			applyDocumentedACL(t, node, line)
 		}
 	}
 	store := open(t, cluster.NewClient(func(o *redis.ClusterOptions) {

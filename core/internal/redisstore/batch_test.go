@@ -20,12 +20,12 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// call is a call of the store together with its expected outcome.
-type call func(t *testing.T, s *redisstore.Store)
+// storeCall is a call of the store together with its expected outcome.
+type storeCall func(t *testing.T, s *redisstore.Store)
 
 // inOnePipeline makes the calls share one pipeline, in order, by holding up the one before it. That
 // also works on a busy machine, because the store runs on a fake clock.
-func inOnePipeline(t *testing.T, rdb *redis.Client, calls ...call) {
+func inOnePipeline(t *testing.T, rdb *redis.Client, calls ...storeCall) {
 	t.Helper()
 	hook := &gatedHook{rdb: rdb, work: make(chan func()), done: make(chan bool)}
 	defer close(hook.work)
@@ -88,14 +88,14 @@ func (o *gatedHook) process(_ context.Context, cmds []redis.Cmder) (err error) {
 	return err
 }
 
-func acquiring(h driver.Hold, outcome error) call {
+func acquireCall(h driver.Hold, outcome error) storeCall {
 	return func(t *testing.T, s *redisstore.Store) {
 		_, err := s.Acquire(t.Context(), h)
 		want(t, err, outcome)
 	}
 }
 
-func extending(h driver.Hold, ttl time.Duration, outcome error) call {
+func extendCall(h driver.Hold, ttl time.Duration, outcome error) storeCall {
 	return func(t *testing.T, s *redisstore.Store) {
 		h.TTL = ttl
 		_, err := s.Extend(t.Context(), h)
@@ -103,7 +103,7 @@ func extending(h driver.Hold, ttl time.Duration, outcome error) call {
 	}
 }
 
-func releasing(h driver.Hold, awaited bool, outcome error) call {
+func releaseCall(h driver.Hold, awaited bool, outcome error) storeCall {
 	return func(t *testing.T, s *redisstore.Store) {
 		others, err := s.Release(t.Context(), h, driver.After{})
 		if want(t, err, outcome); others != awaited {
@@ -118,7 +118,7 @@ func TestBatch_SharesCommands(t *testing.T) {
 	ctx, rdb := t.Context(), redistest.Start(t).Client()
 	store := open(t, rdb)
 	a, b, long, competitor := hold("a"), hold("b"), hold("long"), hold("taken")
-	long.TTL, competitor.TTL, competitor.Fingerprint = time.Hour, 2*time.Hour, "the rival's"
+	long.TTL, competitor.TTL, competitor.Fingerprint = time.Hour, 2*time.Hour, "the competitor's"
 	acquire(t, store, competitor)
 	lives := func(key string, ttl time.Duration) {
 		t.Helper()
@@ -126,21 +126,21 @@ func TestBatch_SharesCommands(t *testing.T) {
 			t.Errorf("%s lives for %v, want %v", key, left, ttl)
 		}
 	}
-	inOnePipeline(t, rdb, acquiring(a, nil), acquiring(long, nil), acquiring(hold("a"), driver.ErrNotAcquired), func(t *testing.T, s *redisstore.Store) {
+	inOnePipeline(t, rdb, acquireCall(a, nil), acquireCall(long, nil), acquireCall(hold("a"), driver.ErrNotAcquired), func(t *testing.T, s *redisstore.Store) {
 		_, err := s.Acquire(t.Context(), hold("taken"))
 		if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || busy.Fingerprint != competitor.Fingerprint || busy.RetryAfter < time.Hour {
-			t.Errorf("beside the rival: %#v", err)
+			t.Errorf("beside the competitor: %#v", err)
 		}
-	}, acquiring(b, nil))
+	}, acquireCall(b, nil))
 	if n := calls(rdb, "mget"); n != 3 {
-		t.Errorf("%d MGETs, want the rival's and one for each TTL", n)
+		t.Errorf("%d MGETs, want the competitor's and one for each TTL", n)
 	}
 	lives("b", time.Minute)
 	lives("long", time.Hour)
 
 	for range 2 { // the first time, the server does not have the script
-		inOnePipeline(t, rdb, extending(hold("gone"), 10*time.Minute, driver.ErrGone), extending(a, 10*time.Minute, nil), extending(b, 5*time.Hour, nil),
-			extending(hold("taken"), 5*time.Hour, driver.ErrTaken), extending(long, 10*time.Minute, nil))
+		inOnePipeline(t, rdb, extendCall(hold("gone"), 10*time.Minute, driver.ErrGone), extendCall(a, 10*time.Minute, nil), extendCall(b, 5*time.Hour, nil),
+			extendCall(hold("taken"), 5*time.Hour, driver.ErrTaken), extendCall(long, 10*time.Minute, nil))
 	}
 	lives("a", 10*time.Minute)
 	lives("b", 5*time.Hour)
@@ -151,8 +151,8 @@ func TestBatch_SharesCommands(t *testing.T) {
 	want(t, err, driver.ErrNotAcquired)
 	release(store, hold("warm"))
 	scripts := calls(rdb, "evalsha")
-	inOnePipeline(t, rdb, acquiring(hold("c"), nil), releasing(hold("taken"), false, driver.ErrTaken), releasing(a, false, nil), releasing(b, true, nil),
-		releasing(long, false, nil), releasing(hold("gone"), false, driver.ErrGone), acquiring(hold("a"), nil))
+	inOnePipeline(t, rdb, acquireCall(hold("c"), nil), releaseCall(hold("taken"), false, driver.ErrTaken), releaseCall(a, false, nil), releaseCall(b, true, nil),
+		releaseCall(long, false, nil), releaseCall(hold("gone"), false, driver.ErrGone), acquireCall(hold("a"), nil))
 	if n := calls(rdb, "evalsha") - scripts; n != 4 || rdb.Exists(ctx, "b", "long").Val() != 0 {
 		t.Errorf("%d scripts, want one for all, and one more for each lock that is awaited or lost", n)
 	}
@@ -168,7 +168,7 @@ func TestBatch_SavesHighestFence(t *testing.T) {
 	must(t, release(store, acquire(t, store, hold("warm"))))
 	a, b, c := acquire(t, store, hold("a")), acquire(t, store, hold("b")), acquire(t, store, hold("c"))
 	b.Fence += time.Hour.Microseconds()
-	inOnePipeline(t, rdb, releasing(a, false, nil), releasing(b, false, nil), releasing(c, false, nil))
+	inOnePipeline(t, rdb, releaseCall(a, false, nil), releaseCall(b, false, nil), releaseCall(c, false, nil))
 	if left := rdb.Keys(t.Context(), "*").Val(); len(left) != 1 {
 		t.Errorf("%q are left, want one counter", left)
 	}
@@ -186,17 +186,17 @@ func TestBatch_SavesHighestFence(t *testing.T) {
 func TestBatch_OneBadKey(t *testing.T) {
 	t.Parallel()
 	ctx, s := t.Context(), redistest.Start(t)
-	admin, rdb := s.Client(), as(t, s, "user", "+@all", "~ok*", "~latchkit~*", "&*")
+	admin, rdb := s.Client(), clientWithACL(t, s, "user", "+@all", "~ok*", "~latchkit~*", "&*")
 	store, good, denied := open(t, admin), hold("ok"), hold("denied")
-	inOnePipeline(t, rdb, acquiring(denied, driver.ErrDenied), acquiring(good, nil))
-	inOnePipeline(t, rdb, extending(denied, time.Hour, driver.ErrDenied), extending(good, time.Hour, nil))
-	inOnePipeline(t, rdb, releasing(denied, false, driver.ErrDenied), releasing(good, false, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
+	inOnePipeline(t, rdb, acquireCall(denied, driver.ErrDenied), acquireCall(good, nil))
+	inOnePipeline(t, rdb, extendCall(denied, time.Hour, driver.ErrDenied), extendCall(good, time.Hour, nil))
+	inOnePipeline(t, rdb, releaseCall(denied, false, driver.ErrDenied), releaseCall(good, false, nil), releaseCall(hold("ok, but lost"), false, driver.ErrGone))
 
 	good, broken := acquire(t, store, hold("ok")), acquire(t, store, hold("ok, but its line"))
 	store.Acquire(ctx, waiting(hold(broken.Key.Name)))
 	must(t, admin.Set(ctx, admin.Keys(ctx, "latchkit~line*").Val()[0], "is none", 0).Err())
 	store.Acquire(ctx, waiting(hold(good.Key.Name)))
-	inOnePipeline(t, rdb, releasing(broken, false, driver.ErrConflict), releasing(good, true, nil), releasing(hold("ok, but lost"), false, driver.ErrGone))
+	inOnePipeline(t, rdb, releaseCall(broken, false, driver.ErrConflict), releaseCall(good, true, nil), releaseCall(hold("ok, but lost"), false, driver.ErrGone))
 	if left := admin.Keys(ctx, "ok*").Val(); len(left) > 0 {
 		t.Errorf("%q are left", left)
 	}
@@ -211,7 +211,7 @@ func TestBatch_DeniedCommand(t *testing.T) {
 	release(store, hold("warm"))
 	a, b := acquire(t, store, hold("a")), acquire(t, store, hold("b"))
 	store.Acquire(t.Context(), waiting(hold("a")))
-	inOnePipeline(t, as(t, s, "user", "+@all", "-zscore", "~*", "&*"), releasing(a, false, driver.ErrDenied), releasing(b, false, nil))
+	inOnePipeline(t, clientWithACL(t, s, "user", "+@all", "-zscore", "~*", "&*"), releaseCall(a, false, driver.ErrDenied), releaseCall(b, false, nil))
 }
 
 // Fair callers are queued in order of arrival, whatever else is in their pipeline.
@@ -220,11 +220,11 @@ func TestBatch_KeepsFairOrder(t *testing.T) {
 	rdb := redistest.Start(t).Client()
 	store := open(t, rdb)
 	acquire(t, store, waiting(hold("k")))
-	var all []call
+	var all []storeCall
 	for i := range 20 {
 		h := hold("k")
 		h.Fair, h.Turn, h.TTL = true, fmt.Sprint(i), time.Hour/time.Duration(i+1)
-		all = append(all, acquiring(hold(fmt.Sprint("other", i)), nil), acquiring(h, driver.ErrNotAcquired))
+		all = append(all, acquireCall(hold(fmt.Sprint("other", i)), nil), acquireCall(h, driver.ErrNotAcquired))
 	}
 	inOnePipeline(t, rdb, all...)
 	for i, place := range rdb.ZRange(t.Context(), rdb.Keys(t.Context(), "latchkit~line*").Val()[0], -20, -1).Val() {
@@ -240,13 +240,12 @@ func TestFence_PlainClientOfCluster(t *testing.T) {
 	cluster := redistest.StartCluster(t, 1, 0)
 	plain := cluster.Nodes()[0].Client()
 	a, b := hold("a"), hold("b")
-	inOnePipeline(t, plain, acquiring(a, nil), acquiring(b, nil))
-	inOnePipeline(t, plain, releasing(a, false, nil), releasing(b, false, nil), releasing(hold("c"), false, driver.ErrGone))
+	inOnePipeline(t, plain, acquireCall(a, nil), acquireCall(b, nil))
+	inOnePipeline(t, plain, releaseCall(a, false, nil), releaseCall(b, false, nil), releaseCall(hold("c"), false, driver.ErrGone))
 
-	type wrapper struct{ redis.UniversalClient }
 	for _, prefix := range []string{"", "shop:", "{shop}"} {
 		last := int64(0)
-		for _, rdb := range []redis.UniversalClient{cluster.Client(), plain, wrapper{cluster.Client()}, cluster.Client()} {
+		for _, rdb := range []redis.UniversalClient{cluster.Client(), plain, wrappedClient{cluster.Client()}, cluster.Client()} {
 			store, h := open(t, rdb), hold("k")
 			h.Key.Prefix = prefix
 			if h = acquire(t, store, h); h.Fence <= last {
@@ -264,18 +263,18 @@ func TestBatch_SavesFencePerPrefix(t *testing.T) {
 	t.Parallel()
 	rdb := redistest.Start(t).Client()
 	store := open(t, rdb)
-	for prefix, pipeline := range map[string]func(h, neighbour driver.Hold) []call{
-		"another prefix:": func(h, _ driver.Hold) []call {
-			return []call{releasing(acquire(t, store, hold("k")), false, nil), releasing(h, false, nil)}
+	for prefix, pipeline := range map[string]func(h, neighbour driver.Hold) []storeCall{
+		"another prefix:": func(h, _ driver.Hold) []storeCall {
+			return []storeCall{releaseCall(acquire(t, store, hold("k")), false, nil), releaseCall(h, false, nil)}
 		},
-		"somebody waits:": func(h, neighbour driver.Hold) []call {
+		"somebody waits:": func(h, neighbour driver.Hold) []storeCall {
 			waiter := waiting(hold(""))
 			waiter.Key = h.Key
 			store.Acquire(t.Context(), waiter)
-			return []call{releasing(acquire(t, store, neighbour), false, nil), releasing(h, true, nil)}
+			return []storeCall{releaseCall(acquire(t, store, neighbour), false, nil), releaseCall(h, true, nil)}
 		},
-		"a loss:": func(h, neighbour driver.Hold) []call {
-			return []call{extending(neighbour, time.Hour, driver.ErrGone), extending(h, time.Hour, nil)}
+		"a loss:": func(h, neighbour driver.Hold) []storeCall {
+			return []storeCall{extendCall(neighbour, time.Hour, driver.ErrGone), extendCall(h, time.Hour, nil)}
 		},
 	} {
 		h, neighbour := hold("k"), hold("neighbour")
@@ -304,9 +303,9 @@ func TestAcquireAnd_SharesFollowUp(t *testing.T) {
 			t.Errorf("%v, %v; want that it has seen both locks", checks, err)
 		}
 	}
-	inOnePipeline(t, rdb, checking, extending(hold("k"), time.Hour, driver.ErrGone), checking)
+	inOnePipeline(t, rdb, checking, extendCall(hold("k"), time.Hour, driver.ErrGone), checking)
 	if n := calls(rdb, "dbsize"); n != 1 {
-		t.Errorf("it was asked %d times", n)
+		t.Errorf("DBSIZE ran %d times", n)
 	}
 }
 
@@ -315,7 +314,7 @@ func TestAcquireAnd_SharesFollowUp(t *testing.T) {
 func TestFence_BehindProxy(t *testing.T) {
 	t.Parallel()
 	server := redistest.StartCluster(t, 1, 0).Nodes()[0]
-	rdb := server.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
+	rdb := server.NewClient(usedAsItIs)
 	rdb.AddHook(&splittingProxy{rdb: server.Client()})
 	h := acquire(t, open(t, rdb), hold("k"))
 	h.Fence += time.Hour.Microseconds()

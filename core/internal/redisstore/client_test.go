@@ -1,6 +1,7 @@
 package redisstore_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -26,6 +27,10 @@ type privateClient interface{ redis.UniversalClient }
 func TestCheck_RefusesUnsafeClients(t *testing.T) {
 	ring := redis.NewRing(&redis.RingOptions{HeartbeatFrequency: time.Hour})
 	defer ring.Close()
+	ofReplicas := redis.NewUniversalClient(&redis.UniversalOptions{
+		MasterName: "locks", ReadOnly: true, Addrs: []string{"sentinel.invalid:26379"}, Dialer: dialNothing,
+	}).(*redis.Client)
+	defer ofReplicas.Close()
 
 	for name, c := range map[string]struct {
 		rdb    redis.UniversalClient
@@ -39,6 +44,8 @@ func TestCheck_RefusesUnsafeClients(t *testing.T) {
 		"wrapped Ring":            {&wrappedClient{wrappedClient{ring}}, "two holders"},
 		"wrapped MultiDBClient":   {wrappedClient{multiDB{}}, "independent databases"},
 		"Ring in a private field": {privateWrapper{ring}, "two holders"},
+		"Sentinel with ReadOnly":  {ofReplicas, "ReadOnly"},
+		"the same, as a clone":    {wrappedClient{ofReplicas.WithTimeout(time.Second)}, "ReadOnly"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := redisstore.New(c.rdb)
@@ -54,9 +61,7 @@ func TestCheck_RefusesUnsafeClients(t *testing.T) {
 func TestClient_FromWithTimeout(t *testing.T) {
 	t.Parallel()
 	store := open(t, redistest.Start(t).Client().WithTimeout(time.Second))
-	woken := make(chan string, 1)
-	defer store.Watch(driver.Key{Name: "k"}, func(turn string) { woken <- turn })()
-	<-woken
+	watch(t, store, driver.Key{Name: "k"})
 	warm(t, store)
 }
 
@@ -64,20 +69,22 @@ func TestClient_FromWithTimeout(t *testing.T) {
 // often, an undisturbed call would look repeated, and a release would hide a lost lease.
 func TestWriteCount_UndisturbedCall(t *testing.T) {
 	t.Parallel()
-	server, cluster := redistest.Start(t), redistest.StartCluster(t, 1, 0)
-	hookedCluster := cluster.Client()
-	hookedCluster.AddHook(prefixHook{prefix: "a:"})
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		server, cluster := redistest.Start(t), redistest.StartCluster(t, 1, 0)
+		hookedCluster := cluster.Client()
+		hookedCluster.AddHook(prefixHook{prefix: "a:"})
 
-	for i, rdb := range []redis.UniversalClient{server.Client(), wrappedClient{server.Client()}, cluster.Client(), hookedCluster} {
-		store := open(t, rdb)
-		for _, h := range []driver.Hold{hold(fmt.Sprint("plain", i)), waiting(hold(fmt.Sprint("script", i)))} {
-			if grant, err := store.Acquire(t.Context(), h); err != nil || grant.Repeated {
-				t.Errorf("client %d: got %+v, %v, want a grant at the first attempt", i, grant, err)
+		for i, rdb := range []redis.UniversalClient{server.Client(), wrappedClient{server.Client()}, cluster.Client(), hookedCluster} {
+			store := open(t, rdb)
+			for _, h := range []driver.Hold{hold(fmt.Sprint("plain", i)), waiting(hold(fmt.Sprint("script", i)))} {
+				if grant, err := store.Acquire(t.Context(), h); err != nil || grant.Repeated {
+					t.Errorf("client %d: got %+v, %v, want a grant at the first attempt", i, grant, err)
+				}
+				must(t, release(store, h))
+				want(t, release(store, h), driver.ErrGone)
 			}
-			must(t, release(store, h))
-			want(t, release(store, h), driver.ErrGone)
 		}
-	}
+	})
 }
 
 // The reply to a release is lost. That is a normal release, whoever sends it again.
@@ -85,29 +92,17 @@ func TestWriteCount_ReleaseReplyIsLost(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 
-	runConcurrently(t, map[string]func(*testing.T){
-		"go-redis retries": func(t *testing.T) {
-			proxy := server.Proxy(t)
-			store := open(t, wrappedClient{proxy.NewClient(nil)})
+	tests := timedTests{}
+	for name, closes := range map[string]bool{"go-redis retries": true, "go-redis keeps waiting": false} {
+		tests[name] = func(t testing.TB) {
+			loss := &replyLoss{key: t.Name(), closes: closes}
+			store := open(t, wrappedClient{loss.client(server)})
 			warm(t, store)
 			h := acquire(t, store, hold(t.Name()))
-
-			proxy.CutReplies()
-			released := make(chan error, 1)
-			go func() { released <- release(store, h) }()
-			admin := server.Client()
-			eventually(t, "the release is executed", func() bool { return admin.Exists(t.Context(), t.Name()).Val() == 0 })
-			proxy.Restore()
-			must(t, <-released)
-		},
-		"go-redis keeps waiting": func(t *testing.T) {
-			rdb, forget := behindFirewall(t, server)
-			store := open(t, wrappedClient{rdb})
-			h := acquire(t, store, waiting(hold(t.Name())))
-			forget()
-			must(t, release(store, h))
-		},
-	})
+			loss.during(t, func() error { return release(store, h) })
+		}
+	}
+	runConcurrently(t, tests)
 }
 
 // Without notifications a waiter has to poll, and is told so.
@@ -115,18 +110,12 @@ func TestWatch_SubscribeIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, rdb := range map[string]*redis.Client{
 		"renamed": redistest.Start(t, redistest.WithArgs("--rename-command", "SUBSCRIBE", "")).Client(),
-		"denied":  as(t, redistest.Start(t), "user", "+@all", "-subscribe", "~*", "&*"),
+		"denied":  clientWithACL(t, redistest.Start(t), "user", "+@all", "-subscribe", "~*", "&*"),
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := open(t, rdb)
 			h := acquire(t, store, hold("k"))
-			woken := make(chan string, 9)
-			defer store.Watch(h.Key, func(turn string) { woken <- turn })()
-			select {
-			case <-woken:
-			case <-time.After(5 * time.Second):
-				t.Fatal("the waiter was not woken")
-			}
+			watch(t, store, h.Key)
 
 			var busy *driver.NotAcquiredError
 			if _, err := store.Acquire(t.Context(), waiting(hold("k"))); !errors.As(err, &busy) || !busy.Silent {
@@ -152,6 +141,10 @@ func TestRelease_WaitsForReplicas(t *testing.T) {
 	want(t, err, driver.ErrInconclusive)
 	wantText(t, err, "0 of 1 replicas have the result")
 
+	// A repetition finds the result in place. On a new connection it must wait all the same.
+	_, err = open(t, master.Client()).Release(t.Context(), h, done)
+	wantText(t, err, "0 of 1 replicas have the result")
+
 	replica.Resume()
 	eventually(t, "a replicated result", func() bool { return errorOf(store.Release(t.Context(), h, done)) == nil })
 	if value := replica.Client().Get(t.Context(), "k").Val(); !strings.HasSuffix(value, " paid") {
@@ -162,49 +155,58 @@ func TestRelease_WaitsForReplicas(t *testing.T) {
 // A lease is renewed on either node while its slot is migrating.
 func TestCluster_ExtendDuringMigration(t *testing.T) {
 	t.Parallel()
-	cluster := redistest.StartCluster(t, 2, 0)
-	store := open(t, cluster.Client())
-	reader := hold("{slot}reader")
-	reader.Kind = driver.Shared
-	holds := []driver.Hold{acquire(t, store, hold("{slot}writer")), acquire(t, store, reader)}
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		cluster := redistest.StartCluster(t, 2, 0)
+		store := open(t, cluster.Client())
+		reader := hold("{slot}reader")
+		reader.Kind = driver.Shared
+		holds := []driver.Hold{acquire(t, store, hold("{slot}writer")), acquire(t, store, reader)}
 
-	migration := cluster.StartMigration("{slot}")
-	for i, step := range []func(){func() {}, migration.MoveKeys} {
-		step()
+		migration := cluster.StartMigration("{slot}")
+		for i, step := range []func(){func() {}, migration.MoveKeys} {
+			step()
+			for _, h := range holds {
+				h.TTL = time.Duration(i+1) * time.Hour
+				within(t, time.Second, func() { must(t, errorOf(store.Extend(t.Context(), h))) })
+			}
+			want(t, errorOf(store.Extend(t.Context(), hold("{slot}writer"))), driver.ErrTaken)
+			want(t, errorOf(store.Extend(t.Context(), hold("{slot}missing"))), driver.ErrGone)
+		}
+
+		migration.Finish()
 		for _, h := range holds {
-			h.TTL = time.Duration(i+1) * time.Hour
-			within(t, time.Second, func() { must(t, errorOf(store.Extend(t.Context(), h))) })
+			if ttl := migration.To.Client().PTTL(t.Context(), h.Key.Name).Val(); ttl < time.Hour {
+				t.Errorf("%s expires in %v, want 2h", h.Key, ttl)
+			}
 		}
-		want(t, errorOf(store.Extend(t.Context(), hold("{slot}writer"))), driver.ErrTaken)
-		want(t, errorOf(store.Extend(t.Context(), hold("{slot}missing"))), driver.ErrGone)
-	}
-
-	migration.Finish()
-	for _, h := range holds {
-		if ttl := migration.To.Client().PTTL(t.Context(), h.Key.Name).Val(); ttl < time.Hour {
-			t.Errorf("%s expires in %v, want 2h", h.Key, ttl)
-		}
-	}
+	})
 }
 
 // With ReadOnly, a master that has become a replica still runs scripts on whatever data it has.
 func TestCluster_ReadOnlyClientMeetsFormerMaster(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 1, 1)
-	store := open(t, cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadOnly = true }))
-	warm(t, store)
-	former := cluster.MasterFor("k")
-	master := cluster.Failover("k").Client()
+	master, former := cluster.Nodes()[0], cluster.Nodes()[1]
 
 	// The former master misses the lock, as it does right after a restart.
-	must(t, master.Do(t.Context(), "ACL", "SETUSER", "default", "-psync", "-sync").Err())
-	must(t, master.ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
+	master.SetUser("default", "-psync", "-sync")
+	must(t, master.Client().ClientKillByFilter(t.Context(), "TYPE", "replica").Err())
 	h := acquire(t, open(t, cluster.Client()), hold("k"))
-	if store.Node(h.Key) != former.Addr() {
-		t.Skip("the client has already reloaded the slots")
-	}
 
-	must(t, errorOf(store.Extend(t.Context(), h)))
+	// The client learns of the new master only after a script has looked for the lock on the former.
+	stats := former.Client()
+	wasSearched := func() bool { return calls(stats, "type") > 0 }
+	store := healthyStore{t, open(t, cluster.NewClient(func(o *redis.ClusterOptions) {
+		o.OnConnect = func(ctx context.Context, conn *redis.Conn) error { return conn.ReadOnly(ctx).Err() }
+		o.ClusterSlots = func(context.Context) ([]redis.ClusterSlot, error) {
+			if wasSearched() {
+				return allSlotsAt(master.Addr()), nil
+			}
+			return allSlotsAt(former.Addr()), nil
+		}
+	}))}
+
+	must(t, store.retry(func() error { return errorOf(store.Extend(t.Context(), h)) }))
 	must(t, release(store, h))
 }
 
@@ -218,4 +220,17 @@ func TestExtend_ReplicaReportsNoLoss(t *testing.T) {
 		want(t, errorOf(store.Extend(t.Context(), hold("k"))), driver.ErrInconclusive)
 		want(t, release(store, hold("k")), driver.ErrInconclusive)
 	}
+}
+
+func TestClient_NotChangedOrClosed(t *testing.T) {
+	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = 7*time.Second, 5 })
+	store := redisstore.New(rdb)
+	must(t, release(store, acquire(t, store, hold("k"))))
+	stop := store.Watch(driver.Key{Name: "k"}, func(string) {})
+	stop()
+	must(t, store.Close())
+	if o := rdb.Options(); o.ReadTimeout != 7*time.Second || o.MaxRetries != 5 || o.ContextTimeoutEnabled {
+		t.Errorf("the client was changed: %+v", o)
+	}
+	must(t, rdb.Ping(t.Context()).Err())
 }

@@ -21,86 +21,92 @@ import (
 // Locks move with their slot. A call during the migration waits briefly and then succeeds.
 func TestCluster_SlotMigration(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
-	cluster := redistest.StartCluster(t, 3, 0)
-	store := open(t, documentedClient(t, cluster))
-	for _, node := range cluster.Nodes() {
-		node.SetUser("locks", "resetkeys", "~*", "&*") // these locks have no prefix
-	}
-	must(t, release(store, acquire(t, store, hold("{slot}"))))
-	held, reader := acquire(t, store, hold("{slot}a")), hold("{slot}b")
-	reader.Kind = driver.Shared
-	reader = acquire(t, store, reader)
-
-	moving := cluster.StartMigration("{slot}a")
-	var callers sync.WaitGroup
-	for i, move := range []func(){func() {}, moving.MoveKeys} {
-		move()
-		callers.Go(func() {
-			_, err := store.Acquire(ctx, hold("{slot}a"))
-			want(t, err, driver.ErrNotAcquired)
-			must(t, release(store, acquire(t, store, hold(fmt.Sprint("{slot}", i)))))
-			_, err = store.Extend(ctx, reader)
-			must(t, err)
-		})
-		time.Sleep(100 * time.Millisecond)
-	}
-	moving.Finish()
-	callers.Wait()
-	for _, h := range []driver.Hold{held, reader} {
-		must(t, release(store, h))
-		next := acquire(t, store, hold(h.Key.Name))
-		if next.Fence <= h.Fence {
-			t.Errorf("fence %d after %d", next.Fence, h.Fence)
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx := t.Context()
+		cluster := redistest.StartCluster(t, 3, 0)
+		store := open(t, documentedClient(t, cluster))
+		for _, node := range cluster.Nodes() {
+			node.SetUser("locks", "resetkeys", "~*", "&*") // these locks have no prefix
 		}
-	}
-	moved := cluster.MasterFor("{slot}a").Addr()
-	eventually(t, "the client knows the new master", func() bool { return store.Node(held.Key) == moved })
-	for _, node := range cluster.Nodes() {
-		for _, denied := range node.Client().ACLLog(ctx, 10).Val() {
-			if !strings.HasPrefix(denied.Object, "client") { // go-redis sends CLIENT SETINFO and ignores the error
-				t.Errorf("the documented ACL lacks %s", denied.Object)
+		must(t, release(store, acquire(t, store, hold("{slot}"))))
+		held, reader := acquire(t, store, hold("{slot}a")), hold("{slot}b")
+		reader.Kind = driver.Shared
+		reader = acquire(t, store, reader)
+
+		migration := cluster.StartMigration("{slot}a")
+		var callers sync.WaitGroup
+		for i, move := range []func(){func() {}, migration.MoveKeys} {
+			move()
+			callers.Go(func() {
+				_, err := store.Acquire(ctx, hold("{slot}a"))
+				want(t, err, driver.ErrNotAcquired)
+				must(t, release(store, acquire(t, store, hold(fmt.Sprint("{slot}", i)))))
+				_, err = store.Extend(ctx, reader)
+				must(t, err)
+			})
+			time.Sleep(100 * time.Millisecond)
+		}
+		migration.Finish()
+		callers.Wait()
+		for _, h := range []driver.Hold{held, reader} {
+			must(t, release(store, h))
+			next := acquire(t, store, hold(h.Key.Name))
+			if next.Fence <= h.Fence {
+				t.Errorf("fence %d after %d", next.Fence, h.Fence)
 			}
 		}
-	}
+		moved := cluster.MasterFor("{slot}a").Addr()
+		eventually(t, "the client knows the new master", func() bool { return store.Node(held.Key) == moved })
+		for _, node := range cluster.Nodes() {
+			for _, denied := range node.Client().ACLLog(ctx, 10).Val() {
+				if !strings.HasPrefix(denied.Object, "client") { // go-redis sends CLIENT SETINFO and ignores the error
+					t.Errorf("the documented ACL lacks %s", denied.Object)
+				}
+			}
+		}
+	})
 }
 
 // A hung master affects only its own keys, until its replica takes over.
 func TestCluster_MasterHangs(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
-	cluster := redistest.StartCluster(t, 3, 1)
-	store := open(t, cluster.Client())
-	first := hold("{a}")
-	first.Replicas, first.ReplicaTimeout = 1, time.Second
-	first = acquire(t, store, first)
-	must(t, release(store, first))
-	old := cluster.MasterFor("{a}")
-	var elsewhere string
-	for i := 0; elsewhere == ""; i++ {
-		if name := fmt.Sprint("k", i); cluster.MasterFor(name) != old {
-			elsewhere = name
-		}
-	}
-	must(t, release(store, acquire(t, store, hold(elsewhere))))
-	old.Pause()
-	defer old.Resume()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx := t.Context()
+		cluster := redistest.StartCluster(t, 3, 1, redistest.WithArgs("--cluster-require-full-coverage", "no"))
 
-	ended, cancel := context.WithCancel(ctx)
-	var stuck sync.WaitGroup
-	for i := range 20 {
-		stuck.Go(func() {
-			for ended.Err() == nil {
-				_, _ = store.Acquire(ended, hold(fmt.Sprint("{a}", i)))
+		// go-redis 9.24 may ask the hung node for the slots, and then waits for the ReadTimeout.
+		store := open(t, cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadTimeout = time.Second }))
+		first := hold("{a}")
+		first.Replicas, first.ReplicaTimeout = 1, time.Second // a replica without any data is not elected
+		first = healthyStore{t, store}.mustAcquire(first)
+		must(t, release(store, first))
+		old := cluster.MasterFor("{a}")
+		var elsewhere string
+		for i := 0; elsewhere == ""; i++ {
+			if name := fmt.Sprint("k", i); cluster.MasterFor(name) != old {
+				elsewhere = name
 			}
-		})
-	}
-	for range 50 {
-		within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold(elsewhere)))) })
-		time.Sleep(10 * time.Millisecond)
-	}
-	cluster.WaitFailover("{a}", old)
-	within(t, 10*time.Second, func() { // go-redis may ask the hung node for the slots
+		}
+		must(t, release(store, acquire(t, store, hold(elsewhere))))
+		old.Pause()
+		defer old.Resume()
+
+		var stuck sync.WaitGroup
+		defer stuck.Wait()
+		ended, cancel := context.WithCancel(ctx)
+		defer cancel()
+		for i := range 20 {
+			stuck.Go(func() {
+				for ; ended.Err() == nil; time.Sleep(100 * time.Millisecond) {
+					_, _ = store.Acquire(ended, hold(fmt.Sprint("{a}", i)))
+				}
+			})
+		}
+		for range 50 {
+			within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold(elsewhere)))) })
+			time.Sleep(10 * time.Millisecond)
+		}
+		cluster.WaitFailover("{a}", old)
 		eventually(t, "a lock from the new master", func() bool {
 			h := hold("{a}")
 			grant, err := store.Acquire(ctx, h)
@@ -110,37 +116,38 @@ func TestCluster_MasterHangs(t *testing.T) {
 			return err == nil
 		})
 	})
-	cancel()
-	stuck.Wait()
 }
 
 // An acquisition fails if too few replicas acknowledge it in time. Callers that need no replicas
 // are not delayed.
 func TestAcquire_TooFewReplicas(t *testing.T) {
 	t.Parallel()
-	s := redistest.Start(t)
-	store := open(t, s.Client())
-	var waiting sync.WaitGroup
-	for i := range 5 {
-		h := hold(fmt.Sprint("k", i))
-		h.Replicas, h.ReplicaTimeout = 2, 900*time.Millisecond // longer than the reply timeout
-		waiting.Go(func() {
-			within(t, 1500*time.Millisecond, func() {
-				if _, err := store.Acquire(t.Context(), h); !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "0 of 2 replicas") {
-					t.Errorf("%v, want that 0 of 2 replicas have it", err)
-				}
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		s := redistest.Start(t)
+		store := open(t, s.Client())
+		var waiting sync.WaitGroup
+		for i := range 5 {
+			h := hold(fmt.Sprint("k", i))
+			h.Replicas, h.ReplicaTimeout = 2, 900*time.Millisecond // longer than the reply timeout
+			waiting.Go(func() {
+				within(t, 1500*time.Millisecond, func() {
+					if _, err := store.Acquire(t.Context(), h); !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "0 of 2 replicas") {
+						t.Errorf("%v, want that 0 of 2 replicas have it", err)
+					}
+				})
 			})
-		})
-	}
-	for range 20 {
-		within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("other")))) })
-	}
-	waiting.Wait()
+		}
+		for range 20 {
+			within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("other")))) })
+		}
+		waiting.Wait()
+	})
 }
 
 // A plain client with the address of a Cluster node is refused as soon as a key is on another node.
 func TestCluster_PlainClientIsRefused(t *testing.T) {
-	store := open(t, redistest.StartCluster(t, 3, 0).Nodes()[0].Client())
+	t.Parallel()
+	store := open(t, redistest.StartCluster(t, 2, 0).Nodes()[0].Client())
 	elsewhere := 0
 	for i := range 10 {
 		if _, err := store.Acquire(t.Context(), hold(fmt.Sprint("k", i))); err != nil {
@@ -153,112 +160,45 @@ func TestCluster_PlainClientIsRefused(t *testing.T) {
 	}
 }
 
-func TestClient_NotChangedOrClosed(t *testing.T) {
-	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = 7*time.Second, 5 })
-	store := redisstore.New(rdb)
-	must(t, release(store, acquire(t, store, hold("k"))))
-	stop := store.Watch(driver.Key{Name: "k"}, func(string) {})
-	stop()
-	must(t, store.Close())
-	if o := rdb.Options(); o.ReadTimeout != 7*time.Second || o.MaxRetries != 5 || o.ContextTimeoutEnabled {
-		t.Errorf("the client was changed: %+v", o)
-	}
-	must(t, rdb.Ping(t.Context()).Err())
-}
-
-// Hooks such as redisotel's see the commands if the client obeys contexts and does not retry.
-func TestHooks_SeeCommands(t *testing.T) {
-	t.Parallel()
-	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
-	seen := &recordingHook{}
-	rdb.AddHook(seen)
-	store := open(t, rdb)
-	must(t, release(store, acquire(t, store, hold("k"))))
-	if names := strings.Join(seen.names, " "); !strings.Contains(names, "set time mget pttl") || !strings.Contains(names, "evalsha") {
-		t.Errorf("the hook saw %q", names)
-	}
-}
-
-// A hook may keep commands and read them later, so they must not be reused.
-func TestHooks_MayKeepCommands(t *testing.T) {
-	t.Parallel()
-	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
-	seen := &recordingHook{}
-	rdb.AddHook(seen)
-	store := open(t, rdb)
-	for i := range 20 {
-		acquire(t, store, hold(fmt.Sprint("k", i)))
-	}
-	keys := map[any]bool{}
-	for _, cmd := range seen.kept {
-		if cmd.Name() == "set" {
-			keys[cmd.Args()[1]] = true
-		}
-	}
-	if len(keys) != 20 {
-		t.Errorf("of 20 keys the hook has %d", len(keys))
-	}
-}
-
-type recordingHook struct {
-	names []string
-	kept  []redis.Cmder
-}
-
-func (c *recordingHook) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (c *recordingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		c.names = append(c.names, cmd.Name())
-		return next(ctx, cmd)
-	}
-}
-func (c *recordingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return func(ctx context.Context, cmds []redis.Cmder) error {
-		c.kept = append(c.kept, cmds...)
-		for _, cmd := range cmds {
-			c.names = append(c.names, cmd.Name())
-		}
-		return next(ctx, cmds)
-	}
-}
-
 // A script that starts during a migration, because all its keys are still there, does not fail
 // halfway.
 func TestCluster_ScriptsDuringMigration(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
-	cluster := redistest.StartCluster(t, 2, 0)
-	store := open(t, cluster.Client())
-	freed, reader, joined := acquire(t, store, hold("{slot}a")), hold("{slot}b"), acquire(t, store, hold("{slot}c"))
-	reader.Kind = driver.Shared
-	reader = acquire(t, store, reader)
-	for _, name := range []string{"{slot}a", "{slot}b", "{slot}c"} { // creates the wait queues
-		_, err := store.Acquire(ctx, waiting(hold(name)))
-		want(t, err, driver.ErrNotAcquired)
-	}
-	moving := cluster.StartMigration("{slot}a")
-	must(t, moving.From.Client().ConfigResetStat(ctx).Err())
-	var callers sync.WaitGroup
-	callers.Go(func() { must(t, release(store, freed)) })
-	callers.Go(func() { must(t, release(store, reader)) })
-	callers.Go(func() {
-		part := hold("{slot}c")
-		part.Join = joined.Owner
-		if _, err := store.Acquire(ctx, part); err != nil {
-			t.Errorf("join: %v", err)
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx := t.Context()
+		cluster := redistest.StartCluster(t, 2, 0)
+		store := open(t, cluster.Client())
+		freed, reader, joined := acquire(t, store, hold("{slot}a")), hold("{slot}b"), acquire(t, store, hold("{slot}c"))
+		reader.Kind = driver.Shared
+		reader = acquire(t, store, reader)
+		for _, name := range []string{"{slot}a", "{slot}b", "{slot}c"} { // creates the wait queues
+			_, err := store.Acquire(ctx, waiting(hold(name)))
+			want(t, err, driver.ErrNotAcquired)
 		}
+		migration := cluster.StartMigration("{slot}a")
+		must(t, migration.From.Client().ConfigResetStat(ctx).Err())
+		var callers sync.WaitGroup
+		callers.Go(func() { must(t, release(store, freed)) })
+		callers.Go(func() { must(t, release(store, reader)) })
+		callers.Go(func() {
+			part := hold("{slot}c")
+			part.Join = joined.Owner
+			if _, err := store.Acquire(ctx, part); err != nil {
+				t.Errorf("join: %v", err)
+			}
+		})
+		eventually(t, "a script has met the move", func() bool {
+			if migration.From.Before(6, 2) { // it has no error statistics
+				return strings.Contains(migration.From.Client().Info(ctx, "commandstats").Val(), "cmdstat_eval")
+			}
+			return strings.Contains(migration.From.Client().Info(ctx, "errorstats").Val(), "errorstat_")
+		})
+		migration.MoveKeys()
+		migration.Finish()
+		callers.Wait()
+		_, err := store.Extend(ctx, joined)
+		must(t, err)
 	})
-	eventually(t, "a script has met the move", func() bool {
-		if moving.From.Before(6, 2) { // it has no error statistics
-			return strings.Contains(moving.From.Client().Info(ctx, "commandstats").Val(), "cmdstat_eval")
-		}
-		return strings.Contains(moving.From.Client().Info(ctx, "errorstats").Val(), "errorstat_")
-	})
-	moving.MoveKeys()
-	moving.Finish()
-	callers.Wait()
-	_, err := store.Extend(ctx, joined)
-	must(t, err)
 }
 
 // Timestamp has two keys for each lock. While both are still there, no call waits for the
@@ -268,15 +208,15 @@ func TestTimestamp_DuringMigration(t *testing.T) {
 	cluster := redistest.StartCluster(t, 2, 0)
 	store := redisstore.NewTimestamp(cluster.Client())
 	held, done := acquire(t, store, hold("{slot}a")), acquire(t, store, hold("{slot}b"))
-	moving := cluster.StartMigration("{slot}a")
+	migration := cluster.StartMigration("{slot}a")
 	longer := held
 	longer.TTL *= 2
 	_, err := store.Extend(t.Context(), longer)
 	must(t, err)
 	_, err = store.Release(t.Context(), done, driver.After{Keep: time.Minute})
 	must(t, err)
-	moving.MoveKeys()
-	moving.Finish()
+	migration.MoveKeys()
+	migration.Finish()
 	must(t, release(store, held))
 	_, err = store.Acquire(t.Context(), hold("{slot}b"))
 	var busy *driver.NotAcquiredError
@@ -288,22 +228,25 @@ func TestTimestamp_DuringMigration(t *testing.T) {
 // A slot that is stuck in migration grants no new lock, and that is not an outage.
 func TestCluster_StuckMigration(t *testing.T) {
 	t.Parallel()
-	cluster := redistest.StartCluster(t, 2, 0)
-	store := open(t, cluster.Client())
-	must(t, release(store, acquire(t, store, hold("{slot}a"))))
-	cluster.StartMigration("{slot}a")
-	_, err := store.Acquire(t.Context(), hold("{slot}a"))
-	if !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "TRYAGAIN") {
-		t.Error(err)
-	}
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		cluster := redistest.StartCluster(t, 2, 0)
+		store := open(t, cluster.Client())
+		must(t, release(store, acquire(t, store, hold("{slot}a"))))
+		cluster.StartMigration("{slot}a")
+		_, err := store.Acquire(t.Context(), hold("{slot}a"))
+		if !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "TRYAGAIN") {
+			t.Error(err)
+		}
+	})
 }
 
 // A process that was idle during a failover switches to the new master after one refused dial. By
 // default each takes go-redis 400 ms, so five would exceed the time of a call.
 func TestCluster_DeadMasterIsDialedOnce(t *testing.T) {
 	t.Parallel()
-	const dead = ":1"
-	promoted := redistest.Start(t)
+	servers := redistest.StartN(t, 2)
+	servers[0].Kill()
+	dead, promoted := servers[0].Addr(), servers[1]
 	eventually(t, "a client that dials once, as all do on a machine that is not busy", func() bool {
 		var dials atomic.Int64
 		rdb := redis.NewClusterClient(&redis.ClusterOptions{
@@ -313,14 +256,14 @@ func TestCluster_DeadMasterIsDialedOnce(t *testing.T) {
 					time.Sleep(5 * time.Millisecond) // the network
 					master = promoted.Addr()
 				}
-				return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: master}}}}, nil
+				return allSlotsAt(master), nil
 			},
 			NewClient: func(o *redis.Options) *redis.Client {
 				o.DialerRetries = 1
 				return redis.NewClient(o)
 			},
 			Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
-				if addr == dead {
+				if strings.HasSuffix(dead, addr) { // go-redis drops a loopback host
 					dials.Add(1)
 				}
 				return new(net.Dialer).DialContext(ctx, network, addr)

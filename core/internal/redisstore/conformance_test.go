@@ -12,7 +12,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-func run(t *testing.T, rdb redis.UniversalClient) {
+func runConformance(t *testing.T, rdb redis.UniversalClient) {
 	drivertest.Run(t, func(*testing.T) driver.Backend { return redisstore.New(rdb) })
 }
 
@@ -22,12 +22,12 @@ func TestConformance_Timestamp(t *testing.T) {
 }
 
 func TestConformance_ClusterNodeWithPlainClient(t *testing.T) {
-	run(t, redistest.StartCluster(t, 1, 0).Nodes()[0].Client())
+	runConformance(t, redistest.StartCluster(t, 1, 0).Nodes()[0].Client())
 }
 
 func TestConformance_DistantServer(t *testing.T) {
 	proxy := redistest.Start(t).Proxy(t)
 	rdb := proxy.NewClient(nil)
 	proxy.Latency(2 * time.Millisecond)
-	run(t, rdb)
+	runConformance(t, rdb)
 }

@@ -2,8 +2,6 @@ package redisstore_test
 
 import (
 	"context"
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -22,16 +20,16 @@ import (
 
 // hold returns an exclusive hold with a new owner.
 func hold(name string) driver.Hold {
-	owner := make([]byte, 16)
-	rand.Read(owner)
-	return driver.Hold{Key: driver.Key{Name: name}, Owner: hex.EncodeToString(owner), TTL: time.Minute, Since: time.Now(), Label: "test"}
+	return driver.Hold{Key: driver.Key{Name: name}, Owner: driver.NewOwner(), TTL: time.Minute, Since: time.Now(), Label: "test"}
 }
 
+// waiting returns h with a ticket for the wait queue.
 func waiting(h driver.Hold) driver.Hold {
 	h.Turn = h.Owner[:16]
 	return h
 }
 
+// open returns a store that is closed when the test ends.
 func open(t testing.TB, rdb redis.UniversalClient) *redisstore.Store {
 	s := redisstore.New(rdb)
 	must(t, s.Check())
@@ -67,10 +65,10 @@ func release(s driver.Backend, h driver.Hold) error {
 	return err
 }
 
-// eventually polls until ok, for at most 20 s.
+// eventually polls until ok, for at most 20 s. It pauses long enough for ok to call a server.
 func eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(20 * time.Second); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("timed out waiting for: %s", what)
 		}
@@ -90,8 +88,8 @@ func within(t testing.TB, limit time.Duration, f func()) {
 	}
 }
 
-// as returns a client for a user with only these ACL rules.
-func as(t *testing.T, s *redistest.Server, name string, rules ...string) *redis.Client {
+// clientWithACL returns a client for a user with only these ACL rules.
+func clientWithACL(t testing.TB, s *redistest.Server, name string, rules ...string) *redis.Client {
 	t.Helper()
 	s.SetUser(name, append([]string{"reset", "resetchannels", "on", ">pass"}, rules...)...)
 	return s.NewClient(func(o *redis.Options) { o.Username, o.Password = name, "pass" })
@@ -102,10 +100,14 @@ func as(t *testing.T, s *redistest.Server, name string, rules ...string) *redis.
 func offlineClient(t *testing.T, poolSize int) *redis.Client {
 	rdb := redis.NewClient(&redis.Options{
 		ContextTimeoutEnabled: true, MaxRetries: -1, PoolSize: poolSize,
-		Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("offline") },
+		Dialer: dialNothing,
 	})
 	t.Cleanup(func() { rdb.Close() })
 	return rdb
+}
+
+func dialNothing(context.Context, string, string) (net.Conn, error) {
+	return nil, errors.New("offline")
 }
 
 // isDryRun reports whether cmds are those with which the store examines the client's hooks.
@@ -133,11 +135,14 @@ func wantText(t testing.TB, err error, text string) {
 	}
 }
 
+// timedTests are subtests, by name, whose outcome depends on real timeouts.
+type timedTests map[string]func(t testing.TB)
+
 // runConcurrently runs subtests that mostly wait, more at once than -parallel would allow.
-func runConcurrently(t *testing.T, tests map[string]func(t *testing.T)) {
+func runConcurrently(t *testing.T, tests timedTests) {
 	var all sync.WaitGroup
 	for name, test := range tests {
-		all.Go(func() { t.Run(name, test) })
+		all.Go(func() { t.Run(name, func(t *testing.T) { redistest.RetryIfStarved(t, test) }) })
 	}
 	all.Wait()
 }
@@ -145,13 +150,13 @@ func runConcurrently(t *testing.T, tests map[string]func(t *testing.T)) {
 // warm makes the store connect and the server load the scripts.
 func warm(t testing.TB, s driver.Backend) {
 	t.Helper()
-	h := acquire(t, s, hold("warm-up"))
+	h := acquire(t, s, hold(driver.NewOwner()))
 	must(t, errorOf(s.Extend(context.Background(), h)))
 	must(t, release(s, h))
 }
 
 // fillPool leaves n idle connections in the client's pool.
-func fillPool(t *testing.T, rdb *redis.Client, n int) {
+func fillPool(t testing.TB, rdb *redis.Client, n int) {
 	t.Helper()
 	for range n {
 		conn := rdb.Conn()
@@ -164,4 +169,46 @@ func goRedisBefore(major, minor int) bool {
 	var x, y int
 	fmt.Sscanf(redis.Version(), "%d.%d", &x, &y)
 	return x < major || x == major && y < minor
+}
+
+// watch subscribes to the releases of key, and returns once that has taken effect. The channel
+// receives the turn of each later wake-up.
+func watch(t testing.TB, s driver.Backend, key driver.Key) <-chan string {
+	t.Helper()
+	turns := make(chan string, 100)
+	t.Cleanup(s.Watch(key, func(turn string) { turns <- turn }))
+	awaitTurn(t, turns, "")
+	return turns
+}
+
+// awaitTurn waits for a wake-up with the given turn, and ignores others.
+func awaitTurn(t testing.TB, turns <-chan string, turn string) {
+	t.Helper()
+	for timeout := time.After(20 * time.Second); ; {
+		select {
+		case got := <-turns:
+			if got == turn {
+				return
+			}
+		case <-timeout:
+			t.Fatalf("no wake-up for the turn %q", turn)
+		}
+	}
+}
+
+// calls returns how often the server has executed a command.
+func calls(rdb *redis.Client, command string) (n int) {
+	stats := rdb.InfoMap(context.Background(), "commandstats").Item("Commandstats", "cmdstat_"+command)
+	fmt.Sscanf(stats, "calls=%d", &n)
+	return n
+}
+
+func demote(t testing.TB, server, master *redistest.Server) {
+	t.Helper()
+	must(t, server.Client().Do(t.Context(), "REPLICAOF", "127.0.0.1", master.Port()).Err())
+}
+
+// allSlotsAt returns the slots of a Cluster with one master.
+func allSlotsAt(addr string) []redis.ClusterSlot {
+	return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: addr}}}}
 }

@@ -203,3 +203,111 @@ func TestHooks_SeeNoSecrets(t *testing.T) {
 		}
 	}
 }
+
+// Hooks such as redisotel's see the commands if the client obeys contexts and does not retry.
+func TestHooks_SeeCommands(t *testing.T) {
+	t.Parallel()
+	rdb := redistest.Start(t).NewClient(usedAsItIs)
+	seen := &recordingHook{}
+	rdb.AddHook(seen)
+	store := open(t, rdb)
+	must(t, release(store, acquire(t, store, hold("k"))))
+	if names := strings.Join(seen.names, " "); !strings.Contains(names, "set time mget pttl") || !strings.Contains(names, "evalsha") {
+		t.Errorf("the hook saw %q", names)
+	}
+}
+
+// A hook may keep commands and read them later, so they must not be reused.
+func TestHooks_MayKeepCommands(t *testing.T) {
+	t.Parallel()
+	rdb := redistest.Start(t).NewClient(usedAsItIs)
+	seen := &recordingHook{}
+	rdb.AddHook(seen)
+	store := open(t, rdb)
+	for i := range 20 {
+		acquire(t, store, hold(fmt.Sprint("k", i)))
+	}
+	keys := map[any]bool{}
+	for _, cmd := range seen.kept {
+		if cmd.Name() == "set" {
+			keys[cmd.Args()[1]] = true
+		}
+	}
+	if len(keys) != 20 {
+		t.Errorf("of 20 keys the hook has %d", len(keys))
+	}
+}
+
+type recordingHook struct {
+	names []string
+	kept  []redis.Cmder
+}
+
+func (c *recordingHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (c *recordingHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		c.names = append(c.names, cmd.Name())
+		return next(ctx, cmd)
+	}
+}
+func (c *recordingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		c.kept = append(c.kept, cmds...)
+		for _, cmd := range cmds {
+			c.names = append(c.names, cmd.Name())
+		}
+		return next(ctx, cmds)
+	}
+}
+
+type tenantKey struct{}
+
+// tenantHook takes the prefix from the context, if that has one.
+type tenantHook struct{ prefixHook }
+
+func (tenantHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		prefix, _ := ctx.Value(tenantKey{}).(string)
+		return prefixHook{prefix: prefix}.ProcessHook(next)(ctx, cmd)
+	}
+}
+
+// A prefix from the context is refused, even if the first caller has none.
+func TestHooks_PrefixFromContextIsRefused(t *testing.T) {
+	t.Parallel()
+	server, cluster := redistest.Start(t), redistest.StartCluster(t, 1, 0)
+	ofTenant := context.WithValue(t.Context(), tenantKey{}, "a:")
+
+	for _, rdb := range []redis.UniversalClient{server.Client(), cluster.Client()} {
+		rdb.AddHook(tenantHook{})
+		fresh, used := open(t, rdb), open(t, rdb)
+		warm(t, used)
+
+		for _, store := range []driver.Backend{fresh, used, used} {
+			_, err := store.Acquire(ofTenant, hold("k"))
+			want(t, err, driver.ErrInvalidOption)
+			wantText(t, err, "depending on the context")
+		}
+		warm(t, used)
+	}
+}
+
+// A hook may read the context, as tracing hooks do. That costs one more dry run, not one per call.
+func TestHooks_MayReadContext(t *testing.T) {
+	t.Parallel()
+	rdb, seen := redistest.Start(t).Client(), &printingHook{}
+	rdb.AddHook(seen)
+	rdb.AddHook(tenantHook{})
+	store := open(t, rdb)
+	dryRuns := func() int { return strings.Count(seen.printed.String(), "latchkit~none") }
+	warm(t, store)
+	first := dryRuns()
+
+	withoutEffect := context.WithValue(t.Context(), tenantKey{}, "")
+	for i := range 3 {
+		must(t, errorOf(store.Acquire(withoutEffect, hold(fmt.Sprint(i)))))
+	}
+	if n := dryRuns(); n != 2*first {
+		t.Errorf("%d dry runs, want 2", n/first)
+	}
+}

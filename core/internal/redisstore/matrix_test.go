@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -121,7 +120,9 @@ func TestClientMatrix(t *testing.T) {
 		slots <- struct{}{}
 		all.Go(func() {
 			defer func() { <-slots }()
-			t.Run(c.String(), func(t *testing.T) { servers.test(t, c) })
+			t.Run(c.String(), func(t *testing.T) {
+				redistest.RetryIfStarved(t, func(t testing.TB) { servers.test(t, c) })
+			})
 		})
 	}
 	all.Wait()
@@ -133,17 +134,18 @@ type matrixServers struct {
 	cert    *redistest.Certificate
 }
 
-func (s matrixServers) test(t *testing.T, c combination) {
+func (s matrixServers) test(t testing.TB, c combination) {
 	rdb, proxies := s.connect(t, c)
-	store := healthyStore{t, open(t, rdb)}
-	other := open(t, s.directClient(t, c))
-	h := func() driver.Hold { return hold(c.String()) }
-
 	if c.setting == readOnly && !c.isClusterClient() {
-		err := store.retry(func() error { return errorOf(store.Acquire(t.Context(), h())) }, "connected to a replica")
+		_, err := core.New(core.Redis(rdb))
+		want(t, err, core.ErrInvalidOption)
 		wantText(t, err, "ReadOnly")
 		return
 	}
+
+	store := healthyStore{t, open(t, rdb)}
+	other := open(t, s.directClient(t, c))
+	h := func() driver.Hold { return hold(t.Name()) }
 
 	// Exclusion in both directions, and growing fencing tokens.
 	first := store.mustAcquire(h())
@@ -165,8 +167,8 @@ func (s matrixServers) test(t *testing.T, c combination) {
 	testOutage(t, c, store.Backend, proxies)
 }
 
-func (s matrixServers) testReplicas(t *testing.T, c combination, store healthyStore) {
-	h := hold(c.String() + "/replicated")
+func (s matrixServers) testReplicas(t testing.TB, c combination, store healthyStore) {
+	h := hold(t.Name() + "/replicated")
 	h.Replicas, h.ReplicaTimeout = 1, 200*time.Millisecond
 	if c.setting == prefixingHook && c.isClusterClient() {
 		_, err := store.Acquire(t.Context(), h)
@@ -194,11 +196,11 @@ func (s matrixServers) testReplicas(t *testing.T, c combination, store healthySt
 }
 
 // testOutage silences every connection, and then refuses them.
-func testOutage(t *testing.T, c combination, store driver.Backend, proxies []*redistest.Proxy) {
+func testOutage(t testing.TB, c combination, store driver.Backend, proxies []*redistest.Proxy) {
 	for _, proxy := range proxies {
 		proxy.Cut()
 	}
-	if _, err := store.Acquire(t.Context(), hold(c.String())); !driver.IsOutage(err) {
+	if _, err := store.Acquire(t.Context(), hold(t.Name())); !driver.IsOutage(err) {
 		t.Errorf("silent server: got %v, want an outage", err)
 	}
 
@@ -212,7 +214,7 @@ func testOutage(t *testing.T, c combination, store driver.Backend, proxies []*re
 		cancel()
 		locks.Close(ctx)
 	}()
-	lease, err := locks.Acquire(t.Context(), c.String(), core.WithWait(15*time.Second))
+	lease, err := locks.Acquire(t.Context(), t.Name(), core.WithWait(15*time.Second))
 	must(t, err)
 	if !lease.Degraded() {
 		t.Error("the fallback has not engaged")
@@ -227,14 +229,14 @@ func (c combination) db() int {
 }
 
 // directClient returns the client of another process, which is next to the servers.
-func (s matrixServers) directClient(t *testing.T, c combination) (rdb redis.UniversalClient) {
+func (s matrixServers) directClient(t testing.TB, c combination) (rdb redis.UniversalClient) {
 	switch c.kind {
 	case clusterClient:
 		rdb = s.cluster.Client()
 	case sentinelClusterClient: // it keeps a fence counter for each slot, unlike a plain client
 		rdb = redis.NewClusterClient(&redis.ClusterOptions{
 			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
-				return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: s.set.Nodes()[0].Addr()}}}}, nil
+				return allSlotsAt(s.set.Nodes()[0].Addr()), nil
 			},
 			OnConnect: func(ctx context.Context, conn *redis.Conn) error { return conn.Select(ctx, c.db()).Err() },
 		})
@@ -249,7 +251,7 @@ func (s matrixServers) directClient(t *testing.T, c combination) (rdb redis.Univ
 }
 
 // connect returns the client of a combination, and the proxies through which it reaches the servers.
-func (s matrixServers) connect(t *testing.T, c combination) (rdb redis.UniversalClient, proxies []*redistest.Proxy) {
+func (s matrixServers) connect(t testing.TB, c combination) (rdb redis.UniversalClient, proxies []*redistest.Proxy) {
 	o := &redis.UniversalOptions{DB: c.db(), ReadOnly: c.setting == readOnly}
 	servers := append([]*redistest.Server{s.set.Sentinels()[0]}, s.set.Nodes()...)
 	switch c.kind {
@@ -336,20 +338,20 @@ func newMatrixClient(c combination, o *redis.UniversalOptions) redis.UniversalCl
 
 // healthyStore is a store whose servers are healthy.
 type healthyStore struct {
-	t *testing.T
+	t testing.TB
 	driver.Backend
 }
 
-// retry repeats call while it is inconclusive, unless the error contains one of the final texts.
-// Far away, finding the master and connecting to it takes more than the 2 s of one call.
-func (s healthyStore) retry(call func() error, final ...string) (err error) {
+// retry repeats call while it is inconclusive. Finding a distant master and connecting to it takes
+// more than the 2 s of one call.
+func (s healthyStore) retry(call func() error) (err error) {
 	s.t.Helper()
 	for range 10 {
 		err = call()
 		if driver.IsOutage(err) {
 			s.t.Fatalf("outage reported for a healthy server: %v", err)
 		}
-		if !errors.Is(err, driver.ErrInconclusive) || len(final) > 0 && strings.Contains(err.Error(), final[0]) {
+		if !errors.Is(err, driver.ErrInconclusive) {
 			break
 		}
 	}

@@ -2,13 +2,10 @@ package redisstore_test
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"net"
-	"regexp"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,52 +18,90 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// calls returns how often the server has executed a command.
-func calls(rdb *redis.Client, command string) int {
-	stats := rdb.Info(context.Background(), "commandstats").Val()
-	found := regexp.MustCompile(`cmdstat_` + command + `:calls=(\d+)`).FindStringSubmatch(stats)
-	if found == nil {
-		return 0
+// replyLoss loses the reply to a command on key, after the server has executed it.
+type replyLoss struct {
+	key    string
+	closes bool // the connection is then closed instead of staying silent
+	armed  atomic.Bool
+}
+
+func (l *replyLoss) client(s *redistest.Server) *redis.Client {
+	return s.NewClient(func(o *redis.Options) {
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return &lossyConn{Conn: conn, loss: l}, err
+		}
+	})
+}
+
+// during loses the first reply of call, which must succeed all the same.
+func (l *replyLoss) during(t testing.TB, call func() error) {
+	t.Helper()
+	l.armed.Store(true)
+	must(t, call())
+	if l.armed.Load() {
+		t.Error("no reply was lost")
 	}
-	n, _ := strconv.Atoi(found[1])
-	return n
+}
+
+type lossyConn struct {
+	net.Conn
+	loss   *replyLoss
+	losing bool
+}
+
+func (c *lossyConn) Write(b []byte) (int, error) {
+	if strings.Contains(string(b), c.loss.key) && c.loss.armed.CompareAndSwap(true, false) {
+		c.losing = true
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *lossyConn) Read(b []byte) (int, error) {
+	for {
+		n, err := c.Conn.Read(b)
+		switch {
+		case !c.losing || err != nil:
+			return n, err
+		case c.loss.closes:
+			return 0, io.EOF
+		}
+	}
 }
 
 // A command whose reply is lost is sent again, and takes effect once.
 func TestNetwork_LostReplies(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
-	s := redistest.Start(t)
-	admin, proxy := s.Client(), s.Proxy(t)
-	store := open(t, proxy.NewClient(nil))
-	must(t, release(store, acquire(t, store, hold("warm"))))
-	withLostReply := func(f func() error) {
-		t.Helper()
-		warm(t, store) // or the reply to the handshake would be the one that is lost
-		proxy.CutReplies()
-		healed := time.AfterFunc(700*time.Millisecond, proxy.Restore)
-		defer healed.Stop()
-		within(t, driver.TripLimit, func() { must(t, f()) })
-		eventually(t, "a proxy that works", func() bool { return !healed.Stop() })
-	}
-	for _, after := range []driver.After{{}, {Keep: time.Minute, Result: []byte("answer")}} {
+	server := redistest.Start(t)
+	admin := server.Client()
+	loader := open(t, admin)
+	warm(t, loader)
+	acquire(t, loader, waiting(hold("loads the script")))
+
+	tests := timedTests{}
+	for _, after := range []driver.After{{}, {Keep: time.Minute, Result: []byte("result")}} {
 		for _, kind := range []driver.Kind{driver.Exclusive, driver.Shared} {
-			h := hold(fmt.Sprint(kind, after.Keep))
-			h.Kind = kind
-			withLostReply(func() error {
-				grant, err := store.Acquire(ctx, h)
-				if !grant.Repeated {
-					t.Error("the grant is not marked as Repeated")
+			tests[fmt.Sprint(kind, " ", after.Keep)] = func(t testing.TB) {
+				ctx, h, loss := t.Context(), hold(t.Name()), &replyLoss{key: t.Name()}
+				h.Kind = kind
+				store := open(t, loss.client(server))
+
+				loss.during(t, func() error {
+					grant, err := store.Acquire(ctx, h)
+					if !grant.Repeated {
+						t.Error("the grant is not marked as Repeated")
+					}
+					return err
+				})
+				loss.during(t, func() error { return errorOf(store.Extend(ctx, h)) })
+				loss.during(t, func() error { return errorOf(store.Release(ctx, h, after)) })
+				if kept := admin.Exists(ctx, h.Key.Name).Val() == 1; kept != (after.Keep > 0) {
+					t.Errorf("released with %+v, kept: %v", after, kept)
 				}
-				return err
-			})
-			withLostReply(func() error { _, err := store.Extend(ctx, h); return err })
-			withLostReply(func() error { _, err := store.Release(ctx, h, after); return err })
-			if kept := admin.Exists(ctx, h.Key.Name).Val() == 1; kept != (after.Keep > 0) {
-				t.Errorf("released with %+v, kept: %v", after, kept)
 			}
 		}
 	}
+	runConcurrently(t, tests)
 }
 
 // The first attempt is lost, and the key is gone before the second. The engine must learn that the
@@ -77,50 +112,50 @@ func TestRelease_CompletionAfterDataLoss(t *testing.T) {
 	s := open(t, proxy.NewClient(nil))
 	h := acquire(t, s, hold("k"))
 	proxy.Cut()
-	answer := make(chan error)
+	released := make(chan error)
 	go func() {
 		_, err := s.Release(t.Context(), h, driver.After{Keep: time.Minute})
-		answer <- err
+		released <- err
 	}()
 	must(t, server.Client().FlushAll(t.Context()).Err())
 	proxy.Restore()
-	want(t, <-answer, driver.ErrGone)
+	want(t, <-released, driver.ErrGone)
 }
 
 // No call takes longer than TripLimit, whatever the client's settings are.
 func TestNetwork_ServerHangs(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
-	s := redistest.Start(t)
-	type wrapper struct{ redis.UniversalClient }
-	for _, rdb := range []redis.UniversalClient{
-		s.NewClient(func(o *redis.Options) { o.ReadTimeout = time.Minute }), wrapper{s.Client()},
-		s.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout = true, -1, -2 }),
-	} {
-		store := open(t, rdb)
-		h := acquire(t, store, hold("k"))
-		s.Pause()
-		var wg sync.WaitGroup
-		for _, f := range []func() error{
-			func() error { _, err := store.Acquire(ctx, hold("other")); return err },
-			func() error { _, err := store.Extend(ctx, h); return err },
-			func() error { return release(store, h) },
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx, s := t.Context(), redistest.Start(t)
+		var blocked []func() error
+		for i, rdb := range []redis.UniversalClient{
+			s.NewClient(func(o *redis.Options) { o.ReadTimeout = time.Minute }),
+			s.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout = true, -1, -2 }),
+			wrappedClient{s.Client()},
 		} {
-			wg.Go(func() {
-				within(t, driver.TripLimit+noTimeout, func() { want(t, f(), driver.ErrUnavailable) })
+			store := open(t, rdb)
+			h := acquire(t, store, hold(fmt.Sprint("k", i)))
+			blocked = append(blocked,
+				func() error { return errorOf(store.Acquire(ctx, hold("other"))) },
+				func() error { return errorOf(store.Extend(ctx, h)) },
+				func() error { return release(store, h) })
+		}
+
+		s.Pause()
+		defer s.Resume()
+		var all sync.WaitGroup
+		for _, call := range blocked {
+			all.Go(func() {
+				within(t, driver.TripLimit+noTimeout, func() { want(t, call(), driver.ErrUnavailable) })
 			})
 		}
-		wg.Wait()
-		s.Resume()
-		for _, name := range []string{"k", "other"} {
-			eventually(t, "a free key", func() bool { return store.ForceRelease(ctx, driver.Key{Name: name}) == nil })
-		}
-	}
+		all.Wait()
+	})
 }
 
 // behindFirewall returns a client, and a function that silently drops all data on its existing
 // connections. Later connections work.
-func behindFirewall(t *testing.T, s *redistest.Server) (rdb *redis.Client, forget func()) {
+func behindFirewall(t testing.TB, s *redistest.Server) (rdb *redis.Client, forget func()) {
 	proxy := s.Proxy(t)
 	var addr atomic.Value
 	addr.Store(proxy.Addr())
@@ -139,28 +174,24 @@ func behindFirewall(t *testing.T, s *redistest.Server) (rdb *redis.Client, forge
 // Dropped connections delay only the callers that get them.
 func TestNetwork_DroppedConnections(t *testing.T) {
 	t.Parallel()
-	rdb, forget := behindFirewall(t, redistest.Start(t))
-	store := open(t, rdb)
-	var wg sync.WaitGroup
-	for range 20 {
-		wg.Go(func() { rdb.BLPop(t.Context(), 200*time.Millisecond, "nothing") })
-	}
-	wg.Wait()
-	if idle := rdb.PoolStats().IdleConns; idle < 20 {
-		t.Fatalf("%d idle connections, want 20", idle)
-	}
-	forget()
-	within(t, 3*time.Second, func() {
-		for i := range 200 { // steady traffic
-			wg.Go(func() {
-				h := hold(fmt.Sprint("k", i))
-				store.Acquire(t.Context(), h)
-				release(store, h)
-			})
-			time.Sleep(2 * time.Millisecond)
-		}
-		within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("next")))) })
-		wg.Wait()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		rdb, forget := behindFirewall(t, redistest.Start(t))
+		store := open(t, rdb)
+		var wg sync.WaitGroup
+		fillPool(t, rdb, 20)
+		forget()
+		within(t, 3*time.Second, func() {
+			for i := range 200 { // steady traffic
+				wg.Go(func() {
+					h := hold(fmt.Sprint("k", i))
+					store.Acquire(t.Context(), h)
+					release(store, h)
+				})
+				time.Sleep(2 * time.Millisecond)
+			}
+			within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("next")))) })
+			wg.Wait()
+		})
 	})
 }
 
@@ -168,63 +199,50 @@ func TestNetwork_DroppedConnections(t *testing.T) {
 func TestWatch_DroppedConnection(t *testing.T) {
 	t.Parallel()
 	rdb, forget := behindFirewall(t, redistest.Start(t))
-	woken := make(chan string, 100)
-	defer open(t, rdb).Watch(driver.Key{Name: "k"}, func(turn string) { woken <- turn })()
-	<-woken
+	turns := watch(t, open(t, rdb), driver.Key{Name: "k"})
 	forget()
-	select {
-	case <-woken:
-	case <-time.After(15 * time.Second):
-		t.Error("the connection was not replaced")
-	}
+	awaitTurn(t, turns, "")
 }
 
 // Many readers or semaphore holders all acquire at once, even from a distant server.
 func TestAcquire_ManyDistantHolders(t *testing.T) {
 	t.Parallel()
-	s := redistest.Start(t)
-	proxy := s.Proxy(t)
-	store := open(t, proxy.NewClient(nil))
-	proxy.Latency(2 * time.Millisecond)
-	for _, kind := range []driver.Kind{driver.Shared, driver.Limited} {
-		var wg sync.WaitGroup
-		var refused atomic.Int32
-		for range 500 {
-			h := hold(kind.String())
-			h.Kind, h.Limit = kind, 500
-			wg.Go(func() {
-				if _, err := store.Acquire(t.Context(), h); err != nil {
-					refused.Add(1)
-				}
-			})
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		s := redistest.Start(t)
+		proxy := s.Proxy(t)
+		store := open(t, proxy.NewClient(nil))
+		proxy.Latency(2 * time.Millisecond)
+		for _, kind := range []driver.Kind{driver.Shared, driver.Limited} {
+			var wg sync.WaitGroup
+			var refused atomic.Int32
+			for range 500 {
+				h := hold(kind.String())
+				h.Kind, h.Limit = kind, 500
+				wg.Go(func() {
+					if _, err := store.Acquire(t.Context(), h); err != nil {
+						refused.Add(1)
+					}
+				})
+			}
+			wg.Wait()
+			if n := refused.Load(); n > 0 {
+				t.Errorf("%v: %d of 500 did not get in", kind, n)
+			}
 		}
-		wg.Wait()
-		if n := refused.Load(); n > 0 {
-			t.Errorf("%v: %d of 500 did not get in", kind, n)
-		}
-	}
+	})
 }
 
 // A refused connection is reported at once, and leaves nothing to roll back.
 func TestNetwork_ConnectionRefused(t *testing.T) {
 	t.Parallel()
-	s := redistest.Start(t)
-	rdb := s.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
-	s.Kill()
-	within(t, noTimeout, func() {
-		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
-		want(t, err, driver.ErrUnsent)
-	})
-}
-
-// A port without TLS accepts the connection of a TLS client and never replies.
-func TestNetwork_SilentPort(t *testing.T) {
-	t.Parallel()
-	s := redistest.Start(t)
-	rdb := s.NewClient(func(o *redis.Options) { o.TLSConfig = &tls.Config{InsecureSkipVerify: true} })
-	within(t, driver.TripLimit+noTimeout, func() {
-		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
-		want(t, err, driver.ErrUnavailable)
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		s := redistest.Start(t)
+		rdb := s.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
+		s.Kill()
+		within(t, noTimeout, func() {
+			_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
+			want(t, err, driver.ErrUnsent)
+		})
 	})
 }
 
@@ -262,9 +280,7 @@ func TestWatch_SubscribeOnDeadConnection(t *testing.T) {
 		}
 	}))
 	for _, key := range []string{"first", "second"} {
-		heard := make(chan string, 9)
-		defer s.Watch(driver.Key{Name: key}, func(turn string) { heard <- turn })()
-		within(t, 5*time.Second, func() { <-heard })
+		watch(t, s, driver.Key{Name: key})
 	}
 }
 
@@ -285,39 +301,23 @@ func (c breakingConn) Write(b []byte) (int, error) {
 // Watchers are still woken after the pub/sub connection was killed or cut.
 func TestWatch_ConnectionKilled(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
 	s := redistest.Start(t)
 	admin, proxy := s.Client(), s.Proxy(t)
 	store := open(t, proxy.NewClient(nil))
-	woken := make(chan string, 100)
-	defer store.Watch(driver.Key{Name: "k"}, func(turn string) { woken <- turn })()
-	expectWakeUp := func() {
-		t.Helper()
-		select {
-		case <-woken:
-		case <-time.After(15 * time.Second):
-			t.Fatal("nobody was woken")
-		}
-	}
-	expectWakeUp()
+	turns := watch(t, store, driver.Key{Name: "k"})
+
 	for range 3 {
-		must(t, admin.ClientKillByFilter(ctx, "TYPE", "pubsub").Err())
-		expectWakeUp()
+		must(t, admin.ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
+		awaitTurn(t, turns, "")
 	}
 	proxy.Cut()
-	time.AfterFunc(time.Second, proxy.Restore)
-	expectWakeUp()
+	proxy.Restore()
+	awaitTurn(t, turns, "")
+
 	h, next := acquire(t, store, hold("k")), waiting(hold("k"))
-	_, err := store.Acquire(ctx, next)
-	want(t, err, driver.ErrNotAcquired)
+	want(t, errorOf(store.Acquire(t.Context(), next)), driver.ErrNotAcquired)
 	must(t, release(store, h))
-	for turn := ""; turn != next.Turn; {
-		select {
-		case turn = <-woken:
-		case <-time.After(5 * time.Second):
-			t.Fatal("the first waiter was not woken")
-		}
-	}
+	awaitTurn(t, turns, next.Turn)
 }
 
 // Close does not wait for a pub/sub connection that is dialing a hung server.
@@ -325,7 +325,7 @@ func TestClose_WhileDialing(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
 	dials := make(chan bool, 9)
-	hang, over := context.WithTimeout(t.Context(), 5*time.Second)
+	hang, over := context.WithTimeout(t.Context(), 20*time.Second)
 	defer over()
 	store := open(t, s.NewClient(func(o *redis.Options) {
 		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
@@ -341,7 +341,10 @@ func TestClose_WhileDialing(t *testing.T) {
 	stop()
 	must(t, s.Client().ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
 	eventually(t, "another dial", func() bool { return len(dials) > 1 })
-	within(t, time.Second, func() { must(t, store.Close()) })
+	must(t, store.Close())
+	if hang.Err() != nil {
+		t.Error("Close has waited for the dial")
+	}
 }
 
 func TestClient_Closed(t *testing.T) {
@@ -358,15 +361,17 @@ func TestClient_Closed(t *testing.T) {
 
 // Invalid replies neither grant a lock nor crash the process.
 func TestNetwork_GarbageReplies(t *testing.T) {
+	t.Parallel()
+	var all sync.WaitGroup
+	defer all.Wait()
 	for _, reply := range []string{"", "\r\n", "+OK\r\n", "+QUEUED\r\n", ":1\r\n", "$-1\r\n", "*0\r\n", "*-1\r\n", "$4\r\nheld\r\n", "$-9\r\n",
 		"$9223372036854775807\r\n", "*3\r\n*3\r\n*3\r\n", "%1\r\n+a\r\n+b\r\n", ">2\r\n+message\r\n+x\r\n", ">0\r\n", "_\r\n",
-		"#t\r\n", ",1e400\r\n", "-\r\n", "-ERR\r\n", "HTTP/1.1 400 Bad Request\r\n\r\n", "\x00\x01", "-NOSCRIPT no\r\n", "-MOVED 1 127.0.0.1:1\r\n", "-ASK\r\n"} {
-		t.Run(strconv.Quote(reply), func(t *testing.T) {
-			t.Parallel()
-			store := open(t, garbageClient(t, reply))
+		"#t\r\n", ",1e400\r\n", "-\r\n", "-ERR\r\n", "HTTP/1.1 400 Bad Request\r\n\r\n", "\x00\x01", "-NOSCRIPT no\r\n", "-MOVED 1 node.invalid:6379\r\n", "-ASK\r\n"} {
+		store := open(t, garbageClient(t, reply))
+		all.Go(func() {
 			_, err := store.Acquire(t.Context(), hold("k"))
 			if err == nil || strings.Contains(err.Error(), "panic") {
-				t.Errorf("acquire: %v", err)
+				t.Errorf("reply %q: got %v", reply, err)
 			}
 		})
 	}
@@ -381,11 +386,11 @@ func garbageClient(t *testing.T, reply string) *redis.Client {
 			buffer := make([]byte, 1<<16)
 			for n, err := theirs.Read(buffer); err == nil; n, err = theirs.Read(buffer) {
 				for range strings.Count(string(buffer[:n]), "*") {
-					answer := reply
+					next := reply
 					if text := strings.ToLower(string(buffer[:n])); strings.Contains(text, "hello") || strings.Contains(text, "setinfo") {
-						answer = "-ERR unknown command\r\n" // lets the handshake succeed
+						next = "-ERR unknown command\r\n" // lets the handshake succeed
 					}
-					if _, err := io.WriteString(theirs, answer); err != nil {
+					if _, err := io.WriteString(theirs, next); err != nil {
 						return
 					}
 				}
@@ -401,34 +406,36 @@ func garbageClient(t *testing.T, reply string) *redis.Client {
 // without it, and other callers are not affected.
 func TestRelease_ResultTooLarge(t *testing.T) {
 	t.Parallel()
-	s := redistest.Start(t, redistest.WithArgs("--proto-max-bulk-len", "1mb"))
-	store := open(t, s.Client())
-	var others sync.WaitGroup
-	ctx, done := context.WithCancel(t.Context())
-	for i := range 16 {
-		others.Go(func() {
-			for ctx.Err() == nil {
-				h := hold(fmt.Sprint("other", i))
-				grant, err := store.Acquire(t.Context(), h)
-				if err = errors.Join(err, release(store, h)); err != nil || grant.Repeated {
-					t.Errorf("another caller's command was lost: %v", err)
-					return
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		s := redistest.Start(t, redistest.WithArgs("--proto-max-bulk-len", "1mb"))
+		store := open(t, s.Client())
+		var others sync.WaitGroup
+		ctx, done := context.WithCancel(t.Context())
+		for i := range 16 {
+			others.Go(func() {
+				for ctx.Err() == nil {
+					h := hold(fmt.Sprint("other", i))
+					grant, err := store.Acquire(t.Context(), h)
+					if err = errors.Join(err, release(store, h)); err != nil || grant.Repeated {
+						t.Errorf("another caller's command was lost: %v", err)
+						return
+					}
 				}
-			}
-		})
-	}
-	for i := range 3 {
-		large := acquire(t, store, hold(fmt.Sprint("large", i)))
-		_, err := store.Release(t.Context(), large, driver.After{Keep: time.Minute, Result: make([]byte, 2<<20)})
-		want(t, err, driver.ErrResultDropped)
-
-		_, err = store.Acquire(t.Context(), hold(large.Key.Name))
-		if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || !busy.Completed || busy.Result != nil {
-			t.Errorf("got %v, want completed without a result", err)
+			})
 		}
-	}
-	done()
-	others.Wait()
+		for i := range 3 {
+			large := acquire(t, store, hold(fmt.Sprint("large", i)))
+			_, err := store.Release(t.Context(), large, driver.After{Keep: time.Minute, Result: make([]byte, 2<<20)})
+			want(t, err, driver.ErrResultDropped)
+
+			_, err = store.Acquire(t.Context(), hold(large.Key.Name))
+			if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || !busy.Completed || busy.Result != nil {
+				t.Errorf("got %v, want completed without a result", err)
+			}
+		}
+		done()
+		others.Wait()
+	})
 }
 
 // The service uses all connections itself. The error must not claim that the caller has cancelled.

@@ -17,7 +17,7 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-func wantOutage(t *testing.T, store driver.Backend, key string) {
+func wantOutage(t testing.TB, store driver.Backend, key string) {
 	t.Helper()
 	within(t, driver.TripLimit+noTimeout, func() {
 		if _, err := store.Acquire(t.Context(), hold(key)); !driver.IsOutage(err) {
@@ -27,7 +27,7 @@ func wantOutage(t *testing.T, store driver.Backend, key string) {
 }
 
 // wantNoOutage expects an acquisition to fail in time, without evidence of an outage.
-func wantNoOutage(t *testing.T, store driver.Backend, h driver.Hold) (err error) {
+func wantNoOutage(t testing.TB, store driver.Backend, h driver.Hold) (err error) {
 	t.Helper()
 	within(t, driver.TripLimit+noTimeout, func() { _, err = store.Acquire(t.Context(), h) })
 	want(t, err, driver.ErrInconclusive)
@@ -37,9 +37,9 @@ func wantNoOutage(t *testing.T, store driver.Backend, h driver.Hold) (err error)
 // The first call that meets a dead or hung server reports the outage.
 func TestOutage_ServerIsDown(t *testing.T) {
 	t.Parallel()
-	tests := map[string]func(*testing.T){}
+	tests := timedTests{}
 	for name, fail := range map[string]func(*redistest.Server){"killed": (*redistest.Server).Kill, "hung": (*redistest.Server).Pause} {
-		tests[name] = func(t *testing.T) {
+		tests[name] = func(t testing.TB) {
 			server := redistest.Start(t)
 			used, usedWrapped := open(t, server.Client()), open(t, wrappedClient{server.Client()})
 			warm(t, used)
@@ -53,14 +53,14 @@ func TestOutage_ServerIsDown(t *testing.T) {
 			all.Wait()
 		}
 	}
-	tests["demoted"] = func(t *testing.T) {
+	tests["demoted"] = func(t testing.TB) {
 		server := redistest.Start(t)
 		store := open(t, server.Client())
 		warm(t, store)
 		demote(t, server, redistest.Start(t))
 		wantOutage(t, store, "k")
 	}
-	tests["whole Cluster, at the start"] = func(t *testing.T) {
+	tests["whole Cluster, at the start"] = func(t testing.TB) {
 		cluster := redistest.StartCluster(t, 2, 0)
 		store := open(t, cluster.Client())
 		for _, node := range cluster.Nodes() {
@@ -69,11 +69,6 @@ func TestOutage_ServerIsDown(t *testing.T) {
 		wantOutage(t, store, "k")
 	}
 	runConcurrently(t, tests)
-}
-
-func demote(t *testing.T, server, master *redistest.Server) {
-	t.Helper()
-	must(t, server.Client().Do(t.Context(), "REPLICAOF", "127.0.0.1", master.Port()).Err())
 }
 
 // A wrong set-up is an error that names it, and not an outage.
@@ -86,7 +81,7 @@ func TestNoOutage_WrongSetup(t *testing.T) {
 	anonymous, distrustful := cert.Config(), cert.Config()
 	anonymous.Certificates, distrustful.RootCAs = nil, nil
 
-	tests := map[string]func(*testing.T){}
+	tests := timedTests{}
 	for name, c := range map[string]struct {
 		configure func(*redis.Options)
 		text      string
@@ -101,7 +96,7 @@ func TestNoOutage_WrongSetup(t *testing.T) {
 		"TLS on a plain port":   {func(o *redis.Options) { o.TLSConfig = cert.Config() }, "without TLS"},
 		"no port":               {func(o *redis.Options) { o.Addr = "127.0.0.1" }, "missing port"},
 	} {
-		tests[name] = func(t *testing.T) {
+		tests[name] = func(t testing.TB) {
 			wantText(t, wantNoOutage(t, open(t, server.NewClient(c.configure)), waiting(hold("k"))), c.text)
 		}
 	}
@@ -113,21 +108,21 @@ func TestNoOutage_ClientIsInTheWay(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 
-	runConcurrently(t, map[string]func(*testing.T){
-		"pool exhausted": func(t *testing.T) {
+	runConcurrently(t, timedTests{
+		"pool exhausted": func(t testing.TB) {
 			rdb := server.NewClient(func(o *redis.Options) { o.PoolSize = 1 })
 			conn := rdb.Conn()
 			defer conn.Close()
 			must(t, conn.Ping(t.Context()).Err())
 			want(t, wantNoOutage(t, open(t, rdb), waiting(hold("k"))), driver.ErrUnsent)
 		},
-		"Limiter refuses": func(t *testing.T) {
+		"Limiter refuses": func(t testing.TB) {
 			rdb := server.NewClient(func(o *redis.Options) { o.Limiter = limiter{errors.New("rate limit")} })
 			err := wantNoOutage(t, open(t, rdb), hold("k"))
 			want(t, err, driver.ErrUnsent)
 			wantText(t, err, "rate limit")
 		},
-		"credentials service is down": func(t *testing.T) {
+		"credentials service is down": func(t testing.TB) {
 			rdb := server.NewClient(func(o *redis.Options) {
 				o.CredentialsProviderContext = func(context.Context) (string, string, error) {
 					return "", "", &net.OpError{Op: "dial", Net: "tcp", Err: errors.New("token service refused")}
@@ -135,16 +130,16 @@ func TestNoOutage_ClientIsInTheWay(t *testing.T) {
 			})
 			wantText(t, wantNoOutage(t, open(t, rdb), hold("k")), "token service")
 		},
-		"credentials provider blocks": func(t *testing.T) {
+		"credentials provider blocks": func(t testing.TB) {
 			store := open(t, server.NewClient(func(o *redis.Options) {
 				o.CredentialsProvider = func() (string, string) {
-					time.Sleep(6 * time.Second)
+					<-t.Context().Done()
 					return "", ""
 				}
 			}))
 			within(t, driver.TripLimit+noTimeout, func() { want(t, release(store, hold("k")), driver.ErrInconclusive) })
 		},
-		"all idle connections are dead": func(t *testing.T) {
+		"all idle connections are dead": func(t testing.TB) {
 			rdb, forget := behindFirewall(t, server)
 			fillPool(t, rdb, 20)
 			forget()
@@ -156,7 +151,7 @@ func TestNoOutage_ClientIsInTheWay(t *testing.T) {
 // go-redis asks the sentinels for each new connection. Their failure is not the master's.
 func TestNoOutage_SentinelsFail(t *testing.T) {
 	t.Parallel()
-	tests := map[string]func(*testing.T){}
+	tests := timedTests{}
 	for name, fail := range map[string]func(sentinels []*redistest.Server){
 		"one of three hangs": func(sentinels []*redistest.Server) { sentinels[0].Pause() },
 		"all are dead": func(sentinels []*redistest.Server) {
@@ -165,11 +160,12 @@ func TestNoOutage_SentinelsFail(t *testing.T) {
 			}
 		},
 	} {
-		tests[name] = func(t *testing.T) {
+		tests[name] = func(t testing.TB) {
 			set := redistest.StartSentinel(t, 0, 3)
 			used := open(t, set.Client())
 			warm(t, used)
 			fail(set.Sentinels())
+			defer set.Sentinels()[0].Kill() // or closing the clients would wait for it
 			must(t, set.Nodes()[0].Client().ClientKillByFilter(t.Context(), "TYPE", "normal").Err())
 
 			var all sync.WaitGroup
@@ -193,8 +189,8 @@ func TestStaleConnections(t *testing.T) {
 	t.Parallel()
 	const idle = 60
 
-	runConcurrently(t, map[string]func(*testing.T){
-		"closed by the server, with TLS": func(t *testing.T) {
+	runConcurrently(t, timedTests{
+		"closed by the server, with TLS": func(t testing.TB) {
 			cert := redistest.NewCertificate(t)
 			server, addr := redistest.StartTLS(t, cert)
 			rdb := server.NewClient(func(o *redis.Options) { o.Addr, o.TLSConfig, o.PoolSize = addr, cert.Config(), idle })
@@ -204,7 +200,7 @@ func TestStaleConnections(t *testing.T) {
 			must(t, server.Client().ClientKillByFilter(t.Context(), "TYPE", "normal").Err())
 			warm(t, store)
 		},
-		"failover behind one name": func(t *testing.T) {
+		"failover behind one name": func(t testing.TB) {
 			servers := redistest.StartN(t, 2)
 			var current atomic.Pointer[redistest.Server]
 			current.Store(servers[0])
@@ -228,19 +224,19 @@ func TestStaleConnections(t *testing.T) {
 func TestSlowSetup(t *testing.T) {
 	t.Parallel()
 	server, cert := redistest.Start(t), redistest.NewCertificate(t)
-	check := func(t *testing.T, proxy *redistest.Proxy, distance time.Duration, configure func(*redis.Options)) {
+	check := func(t testing.TB, proxy *redistest.Proxy, distance time.Duration, configure func(*redis.Options)) {
 		proxy.Latency(distance)
 		store := open(t, proxy.NewClient(configure))
 		acquire(t, store, hold(t.Name()))
 		within(t, distance+noTimeout, func() { acquire(t, store, hold(t.Name()+"/second")) })
 	}
 
-	runConcurrently(t, map[string]func(*testing.T){
-		"300 ms": func(t *testing.T) { check(t, server.Proxy(t), 300*time.Millisecond, nil) },
-		"150 ms with TLS and a DB": func(t *testing.T) {
+	runConcurrently(t, timedTests{
+		"300 ms": func(t testing.TB) { check(t, server.Proxy(t), 300*time.Millisecond, nil) },
+		"150 ms with TLS and a DB": func(t testing.TB) {
 			check(t, server.TLSProxy(t, cert).Proxy(t), 150*time.Millisecond, func(o *redis.Options) { o.TLSConfig, o.DB = cert.Config(), 1 })
 		},
-		"credentials take 1 s": func(t *testing.T) {
+		"credentials take 1 s": func(t testing.TB) {
 			check(t, server.Proxy(t), 0, func(o *redis.Options) {
 				o.CredentialsProvider = func() (string, string) {
 					time.Sleep(time.Second)
@@ -248,7 +244,7 @@ func TestSlowSetup(t *testing.T) {
 				}
 			})
 		},
-		"20 calls at once at 300 ms": func(t *testing.T) {
+		"20 calls at once at 300 ms": func(t testing.TB) {
 			proxy := server.Proxy(t)
 			proxy.Latency(300 * time.Millisecond)
 			store := open(t, proxy.NewClient(nil))
@@ -267,9 +263,9 @@ func TestSlowSetup(t *testing.T) {
 func TestSmallPoolUnderLoad(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	tests := map[string]func(*testing.T){}
+	tests := timedTests{}
 	for pool, distance := range map[int]time.Duration{20: 80 * time.Millisecond, 2: 10 * time.Millisecond} {
-		tests[fmt.Sprint("pool of ", pool)] = func(t *testing.T) {
+		tests[fmt.Sprint("pool of ", pool)] = func(t testing.TB) {
 			proxy := server.Proxy(t)
 			proxy.Latency(distance)
 			store := open(t, proxy.NewClient(func(o *redis.Options) { o.PoolSize = pool }))
@@ -280,7 +276,7 @@ func TestSmallPoolUnderLoad(t *testing.T) {
 			for i := range 1200 {
 				time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / 400)))
 				all.Go(func() {
-					h := hold(fmt.Sprint(pool, ":", i))
+					h := hold(fmt.Sprint(t.Name(), ":", i))
 					if errorOf(store.Acquire(t.Context(), h)) != nil || release(store, h) != nil {
 						failed.Add(1)
 					}
@@ -298,9 +294,9 @@ func TestSmallPoolUnderLoad(t *testing.T) {
 // A process starts while one master is down. Only the keys of that master are affected.
 func TestCluster_StartWithFailedMaster(t *testing.T) {
 	t.Parallel()
-	tests := map[string]func(*testing.T){}
+	tests := timedTests{}
 	for name, fail := range map[string]func(*redistest.Server){"killed": (*redistest.Server).Kill, "hung": (*redistest.Server).Pause} {
-		tests[name] = func(t *testing.T) {
+		tests[name] = func(t testing.TB) {
 			cluster := redistest.StartCluster(t, 3, 0, redistest.WithArgs("--cluster-require-full-coverage", "no"))
 			failed, healthyKey := cluster.MasterFor("any"), "k"
 			for cluster.MasterFor(healthyKey) == failed {

@@ -16,45 +16,46 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// failingServers are the ways in which a server refuses to work. Each is set up by args and make,
+// failingServers are the ways in which a server refuses to work. Each is set up by args and setUp,
 // which may return the client to use.
 var failingServers = []struct {
-	name string // the prefix of the error reply
-	args []string
-	make func(t *testing.T, s *redistest.Server) *redis.Client
-	want error
+	name  string // the prefix of the error reply
+	args  []string
+	setUp func(t testing.TB, s *redistest.Server) *redis.Client
+	want  error
 }{
-	{"READONLY", nil, func(t *testing.T, s *redistest.Server) *redis.Client {
-		host, port, _ := strings.Cut(redistest.Start(t).Addr(), ":")
-		must(t, s.Client().Do(t.Context(), "REPLICAOF", host, port).Err())
+	{"READONLY", nil, func(t testing.TB, s *redistest.Server) *redis.Client {
+		demote(t, s, redistest.Start(t))
 		return nil
 	}, driver.ErrUnavailable},
-	{"MASTERDOWN", []string{"--replica-serve-stale-data", "no", "--replica-read-only", "no"}, func(t *testing.T, s *redistest.Server) *redis.Client {
-		must(t, s.Client().Do(t.Context(), "REPLICAOF", "127.0.0.1", "1").Err())
+	{"MASTERDOWN", []string{"--replica-serve-stale-data", "no", "--replica-read-only", "no"}, func(t testing.TB, s *redistest.Server) *redis.Client {
+		master := redistest.Start(t)
+		master.Kill()
+		demote(t, s, master)
 		return nil
 	}, driver.ErrUnavailable},
 	{"NOREPLICAS", []string{"--min-replicas-to-write", "1"}, nil, driver.ErrUnavailable},
-	{"OOM", nil, func(t *testing.T, s *redistest.Server) *redis.Client {
+	{"OOM", nil, func(t testing.TB, s *redistest.Server) *redis.Client {
 		must(t, s.Client().ConfigSet(t.Context(), "maxmemory", "1").Err())
 		return nil
 	}, driver.ErrUnavailable},
 	{"MISCONF", []string{"--stop-writes-on-bgsave-error", "yes"}, failToSave, driver.ErrUnavailable},
 	{"CLUSTERDOWN", []string{"--cluster-enabled", "yes"}, nil, driver.ErrUnavailable},
-	{"LOADING", []string{"--enable-debug-command", "yes", "--loading-process-events-interval-bytes", "1024"}, load, driver.ErrUnavailable},
-	{"BUSY", []string{"--lua-time-limit", "10"}, busy, driver.ErrUnavailable},
-	{"NOAUTH", nil, func(t *testing.T, s *redistest.Server) *redis.Client {
+	{"LOADING", []string{"--enable-debug-command", "yes", "--loading-process-events-interval-bytes", "1024"}, keepLoading, driver.ErrUnavailable},
+	{"BUSY", []string{"--lua-time-limit", "10"}, keepBusy, driver.ErrUnavailable},
+	{"NOAUTH", nil, func(t testing.TB, s *redistest.Server) *redis.Client {
 		must(t, s.Client().ConfigSet(t.Context(), "requirepass", "secret").Err())
 		return nil
 	}, driver.ErrDenied},
-	{"WRONGPASS", nil, func(t *testing.T, s *redistest.Server) *redis.Client {
+	{"WRONGPASS", nil, func(t testing.TB, s *redistest.Server) *redis.Client {
 		must(t, s.Client().ConfigSet(t.Context(), "requirepass", "secret").Err())
 		return s.NewClient(func(o *redis.Options) { o.Password = "guess" })
 	}, driver.ErrDenied},
-	{"NOPERM", nil, func(t *testing.T, s *redistest.Server) *redis.Client {
-		return as(t, s, "user", "+@all", "-set", "-zadd", "~*", "&*")
+	{"NOPERM", nil, func(t testing.TB, s *redistest.Server) *redis.Client {
+		return clientWithACL(t, s, "user", "+@all", "-set", "-zadd", "~*", "&*")
 	}, driver.ErrDenied},
-	{"NOPERM", nil, func(t *testing.T, s *redistest.Server) *redis.Client {
-		return as(t, s, "user", "+@all", "~other*", "~latchkit~*", "&*")
+	{"NOPERM", nil, func(t testing.TB, s *redistest.Server) *redis.Client {
+		return clientWithACL(t, s, "user", "+@all", "~other*", "~latchkit~*", "&*")
 	}, driver.ErrDenied},
 }
 
@@ -73,44 +74,45 @@ func TestRefusals_AreClassified(t *testing.T) {
 				t.Skip("NOT TESTED on Redis 6: ", why)
 			}
 			t.Parallel()
-			s := redistest.Start(t, redistest.WithArgs(failure.args...))
-			rdb := s.Client()
-			if failure.make != nil {
-				if seen := failure.make(t, s); seen != nil {
-					rdb = seen
-				}
-			}
-			store := open(t, rdb)
-			shared := hold("k")
-			shared.Kind = driver.Shared
-			for _, h := range []driver.Hold{hold("k"), waiting(hold("k")), shared} {
-				var err error
-				began := time.Now()
-				within(t, 1500*time.Millisecond, func() { _, err = store.Acquire(t.Context(), h) }) // less than a timeout
-				want(t, err, failure.want)
-				for _, other := range []error{driver.ErrUnavailable, driver.ErrDenied, driver.ErrConflict, driver.ErrNotAcquired} {
-					if other != failure.want && errors.Is(err, other) {
-						t.Errorf("%v is %v, too", err, other)
+			redistest.RetryIfStarved(t, func(t testing.TB) {
+				s := redistest.Start(t, redistest.WithArgs(failure.args...))
+				rdb := s.Client()
+				if failure.setUp != nil {
+					if seen := failure.setUp(t, s); seen != nil {
+						rdb = seen
 					}
 				}
-				// This server has never accepted a write, so READONLY may be a wrong address.
-				if isOutage := failure.want == driver.ErrUnavailable && failure.name != "READONLY"; driver.IsOutage(err) != isOutage {
-					t.Errorf("IsOutage(%v) is not %v", err, isOutage)
-				}
+				store := open(t, rdb)
+				shared := hold("k")
+				shared.Kind = driver.Shared
+				for _, h := range []driver.Hold{hold("k"), waiting(hold("k")), shared} {
+					var err error
+					within(t, 1500*time.Millisecond, func() { _, err = store.Acquire(t.Context(), h) }) // less than a timeout
+					want(t, err, failure.want)
+					for _, other := range []error{driver.ErrUnavailable, driver.ErrDenied, driver.ErrConflict, driver.ErrNotAcquired} {
+						if other != failure.want && errors.Is(err, other) {
+							t.Errorf("%v is %v, too", err, other)
+						}
+					}
+					// This server has never accepted a write, so READONLY may be a wrong address.
+					if isOutage := failure.want == driver.ErrUnavailable && failure.name != "READONLY"; driver.IsOutage(err) != isOutage {
+						t.Errorf("IsOutage(%v) is not %v", err, isOutage)
+					}
 
-				var reply redis.Error
-				if !errors.As(err, &reply) || failure.want == driver.ErrUnavailable && !strings.Contains(reply.Error(), failure.name) {
-					t.Errorf("the reply %s is not wrapped in %v", failure.name, err)
+					var reply redis.Error
+					if !errors.As(err, &reply) || failure.want == driver.ErrUnavailable && !strings.Contains(reply.Error(), failure.name) {
+						t.Errorf("the reply %s is not wrapped in %v", failure.name, err)
+					}
+					if failure.want == driver.ErrUnavailable {
+						want(t, err, driver.ErrUnsent)
+					}
 				}
-				if failure.want == driver.ErrUnavailable && time.Since(began) < 400*time.Millisecond { // otherwise a busy machine may have caused a retry
-					want(t, err, driver.ErrUnsent)
-				}
-			}
+			})
 		})
 	}
 }
 
-func failToSave(t *testing.T, s *redistest.Server) *redis.Client {
+func failToSave(t testing.TB, s *redistest.Server) *redis.Client {
 	ctx, rdb := t.Context(), s.Client()
 	must(t, os.Mkdir(filepath.Join(s.Dir(), "dump.rdb"), 0o700)) // blocks the file
 	must(t, rdb.ConfigSet(ctx, "save", "3600 1").Err())
@@ -122,7 +124,7 @@ func failToSave(t *testing.T, s *redistest.Server) *redis.Client {
 	return nil
 }
 
-func load(t *testing.T, s *redistest.Server) *redis.Client {
+func keepLoading(t testing.TB, s *redistest.Server) *redis.Client {
 	ctx, rdb := context.Background(), s.Client()
 	pipe := rdb.Pipeline()
 	for i := range 10000 {
@@ -131,18 +133,18 @@ func load(t *testing.T, s *redistest.Server) *redis.Client {
 	_, err := pipe.Exec(ctx)
 	must(t, err)
 	must(t, rdb.ConfigSet(ctx, "key-load-delay", "1000").Err())
-	background(t, s, "LOADING", func(rdb *redis.Client) { rdb.Do(ctx, "DEBUG", "RELOAD") }, s.Kill)
+	blockServer(t, s, "LOADING", func(rdb *redis.Client) { rdb.Do(ctx, "DEBUG", "RELOAD") }, s.Kill)
 	return nil
 }
 
-func busy(t *testing.T, s *redistest.Server) *redis.Client {
+func keepBusy(t testing.TB, s *redistest.Server) *redis.Client {
 	ctx, killer := context.Background(), s.Client()
-	background(t, s, "BUSY", func(rdb *redis.Client) { rdb.Eval(ctx, "while true do end", nil) }, func() { killer.ScriptKill(ctx) })
+	blockServer(t, s, "BUSY", func(rdb *redis.Client) { rdb.Eval(ctx, "while true do end", nil) }, func() { killer.ScriptKill(ctx) })
 	return nil
 }
 
-// background runs do until the test ends. It returns when other clients get the expected error.
-func background(t *testing.T, s *redistest.Server, replyPrefix string, do func(rdb *redis.Client), stop func()) {
+// blockServer runs do until the test ends. It returns when other clients get the expected error.
+func blockServer(t testing.TB, s *redistest.Server, replyPrefix string, do func(rdb *redis.Client), stop func()) {
 	done := make(chan struct{})
 	slow := s.NewClient(func(o *redis.Options) { o.ReadTimeout, o.MaxRetries = time.Minute, -1 })
 	go func() {
@@ -165,7 +167,7 @@ func TestACL_DeniedLeavesNoLock(t *testing.T) {
 	s := redistest.Start(t)
 	admin := s.Client()
 	for _, command := range []string{"-time", "-mget", "-pttl", "-zadd", "-zrem", "-type", "-set"} {
-		store := open(t, as(t, s, "user", "+@all", command, "~*", "&*"))
+		store := open(t, clientWithACL(t, s, "user", "+@all", command, "~*", "&*"))
 		for _, h := range []driver.Hold{hold("k"), waiting(hold("k"))} {
 			if grant, err := store.Acquire(t.Context(), h); err == nil {
 				h.Fence = grant.Fence
@@ -217,7 +219,7 @@ func TestRelease_OnFullServer(t *testing.T) {
 		must(t, err)
 		after := driver.After{}
 		if i%2 == 0 {
-			after = driver.After{Keep: time.Minute, Result: []byte("answer")}
+			after = driver.After{Keep: time.Minute, Result: []byte("result")}
 		}
 		if _, err := store.Release(t.Context(), h, after); err != nil {
 			t.Errorf("release %+v of a %v hold: %v", after, h.Kind, err)

@@ -3,15 +3,12 @@ package redisstore_test
 import (
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
-	"github.com/latchkit/latchkit/core/driver/drivertest"
 	"github.com/latchkit/latchkit/core/internal/memory"
 	"github.com/latchkit/latchkit/core/internal/redisstore"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
@@ -70,10 +67,8 @@ func TestScripts_LongQueue(t *testing.T) {
 			acquire(t, store, scriptedHold("k", kind, fair))
 			must(t, rdb.ConfigResetStat(t.Context()).Err())
 			acquire(t, store, scriptedHold("k", kind, fair))
-			stats := rdb.InfoMap(t.Context(), "commandstats").Item("Commandstats", "cmdstat_zrangebyscore")
-			calls, err := strconv.Atoi(strings.TrimPrefix(strings.Split(stats, ",")[0], "calls="))
-			if err != nil || calls > 5 {
-				t.Errorf("%v, fair %v: ZRANGEBYSCORE has %s", kind, fair, stats)
+			if n := calls(rdb, "zrangebyscore"); n == 0 || n > 5 {
+				t.Errorf("%v, fair %v: %d calls of ZRANGEBYSCORE", kind, fair, n)
 			}
 
 			// A writer that joins behind the examined part still blocks later callers.
@@ -132,13 +127,13 @@ func TestScripts_Format1Cooldown(t *testing.T) {
 
 // Every lock mode works on a server without TIME.
 func TestScripts_WithoutTIME(t *testing.T) {
-	t.Parallel()
 	server := redistest.Start(t)
 	if server.Before(7, 0) {
 		t.Skip("PEXPIRETIME needs Redis 7")
 	}
-	rdb := as(t, server, "locks", "~*", "&*", "+@all", "-time")
-	drivertest.Run(t, func(*testing.T) driver.Backend { return redisstore.New(rdb) })
+	applyDocumentedACL(t, server, 0)
+	server.SetUser("locks", "-time", "+pexpiretime")
+	runConformance(t, server.NewClient(func(o *redis.Options) { o.Username, o.Password = "locks", "secret" }))
 }
 
 // Without any clock the scripts that need none still work, and the others name the command.
@@ -149,7 +144,7 @@ func TestScripts_WithoutAnyClock(t *testing.T) {
 		t.Skip("the ACL rule for PEXPIRETIME needs Redis 7")
 	}
 	h := acquire(t, open(t, server.Client()), hold("k"))
-	store := open(t, as(t, server, "locks", "~*", "&*", "+@all", "-time", "-pexpiretime"))
+	store := open(t, clientWithACL(t, server, "locks", "~*", "&*", "+@all", "-time", "-pexpiretime"))
 
 	_, err := store.Extend(t.Context(), h)
 	must(t, err)
@@ -165,42 +160,38 @@ func TestScripts_WithoutAnyClock(t *testing.T) {
 // The memory backend runs the same case, so that core.Local behaves as Redis does.
 func TestPermits_InOrderOfArrival(t *testing.T) {
 	t.Parallel()
-	permit := func(limit int) driver.Hold {
-		h := scriptedHold("k", driver.Limited, false)
-		h.Limit = limit
-		return h
-	}
-
-	for _, store := range []driver.Backend{open(t, redistest.Start(t).Client()), memory.New()} {
-		refused := func(h driver.Hold) driver.Hold {
-			t.Helper()
-			_, err := store.Acquire(t.Context(), h)
-			want(t, err, driver.ErrNotAcquired)
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		permit := func(limit int) driver.Hold {
+			h := scriptedHold("k", driver.Limited, false)
+			h.Limit = limit
 			return h
 		}
-		woken := make(chan string, 16)
-		wantWoken := func(turn string) {
-			t.Helper()
-			eventually(t, store.Name()+" wakes the next waiter", func() bool { return len(woken) > 0 && <-woken == turn })
+
+		for _, store := range []driver.Backend{open(t, redistest.Start(t).Client()), memory.New()} {
+			refused := func(h driver.Hold) driver.Hold {
+				t.Helper()
+				_, err := store.Acquire(t.Context(), h)
+				want(t, err, driver.ErrNotAcquired)
+				return h
+			}
+
+			holders := []driver.Hold{acquire(t, store, permit(3)), acquire(t, store, permit(3)), acquire(t, store, permit(3))}
+			turns := watch(t, store, holders[0].Key)
+
+			// The waiter with a limit of 1 cannot succeed, so it neither gets a wake-up nor blocks others.
+			refused(permit(1))
+			first, second := refused(permit(3)), refused(permit(3))
+			must(t, release(store, acquire(t, store, permit(4))))
+
+			must(t, release(store, holders[0]))
+			awaitTurn(t, turns, first.Turn)
+			refused(permit(3))
+			refused(second)
+
+			must(t, release(store, holders[1]))
+			acquire(t, store, first)
+			awaitTurn(t, turns, second.Turn)
+			acquire(t, store, second)
 		}
-
-		holders := []driver.Hold{acquire(t, store, permit(3)), acquire(t, store, permit(3)), acquire(t, store, permit(3))}
-		t.Cleanup(store.Watch(holders[0].Key, func(turn string) { woken <- turn }))
-		wantWoken("")
-
-		// The waiter with a limit of 1 cannot succeed, so it neither gets a wake-up nor blocks others.
-		refused(permit(1))
-		first, second := refused(permit(3)), refused(permit(3))
-		must(t, release(store, acquire(t, store, permit(4))))
-
-		must(t, release(store, holders[0]))
-		wantWoken(first.Turn)
-		refused(permit(3))
-		refused(second)
-
-		must(t, release(store, holders[1]))
-		acquire(t, store, first)
-		wantWoken(second.Turn)
-		acquire(t, store, second)
-	}
+	})
 }

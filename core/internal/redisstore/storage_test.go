@@ -20,8 +20,8 @@ func TestACL_SeparatesPrefixes(t *testing.T) {
 	if s.Before(6, 2) {
 		t.Skip("NOT TESTED: this Redis has no rules for channels")
 	}
-	shop := open(t, as(t, s, "shop", "+@all", "-@dangerous", "~shop:*", "&shop:*"))
-	otherService := as(t, s, "blog", "+@all", "-@dangerous", "~blog:*", "&blog:*")
+	shop := open(t, clientWithACL(t, s, "shop", "+@all", "-@dangerous", "~shop:*", "&shop:*"))
+	otherService := clientWithACL(t, s, "blog", "+@all", "-@dangerous", "~blog:*", "&blog:*")
 
 	short, long := hold("order:42"), hold(strings.Repeat("long", 300))
 	for _, h := range []*driver.Hold{&short, &long} {
@@ -38,7 +38,7 @@ func TestACL_SeparatesPrefixes(t *testing.T) {
 
 	keys := s.Client().Keys(ctx, "*").Val()
 	if len(keys) < 5 {
-		t.Fatalf("the keys are %q, want locks, lines and a counter", keys)
+		t.Fatalf("the keys are %q, want locks, queues and a counter", keys)
 	}
 	for _, key := range keys {
 		if ttl := s.Client().PTTL(ctx, key).Val(); !strings.HasPrefix(key, "shop:") || ttl <= 0 {
@@ -200,7 +200,7 @@ func TestShared_ExpiredCompletionsAreRemoved(t *testing.T) {
 	for range 3 {
 		reader.Owner = driver.NewOwner()
 		h := acquire(t, s, reader)
-		_, err := s.Release(t.Context(), h, driver.After{Keep: 10 * time.Millisecond, Result: []byte("answer")})
+		_, err := s.Release(t.Context(), h, driver.After{Keep: 10 * time.Millisecond, Result: []byte("result")})
 		must(t, err)
 		time.Sleep(20 * time.Millisecond)
 	}
@@ -214,63 +214,51 @@ func TestShared_ExpiredCompletionsAreRemoved(t *testing.T) {
 // The last reader releases after its TTL, as a paused process does. The waiter is still woken.
 func TestShared_LateReleaseDeletesKey(t *testing.T) {
 	t.Parallel()
-	server := redistest.Start(t)
-	s := open(t, server.Client())
-	long, short, writer := hold("k"), hold("k"), waiting(hold("k"))
-	long.Kind, short.Kind, short.TTL = driver.Shared, driver.Shared, 500*time.Millisecond
-	long, short = acquire(t, s, long), acquire(t, s, short)
-	turns := make(chan string, 9)
-	defer s.Watch(writer.Key, func(turn string) { turns <- turn })()
-	<-turns
-	_, err := s.Acquire(t.Context(), writer)
-	want(t, err, driver.ErrNotAcquired)
-	must(t, release(s, long))
-	eventually(t, "the end of the other's time", func() bool {
-		info, err := s.Inspect(t.Context(), short.Key)
-		return err == nil && !info.Held
-	})
-	want(t, release(s, short), driver.ErrGone)
-	if server.Client().Exists(t.Context(), "k").Val() != 0 {
-		t.Error("the key is left, and nobody has it")
-	}
-	select {
-	case turn := <-turns:
-		if turn != writer.Turn {
-			t.Errorf("woke %q, want %q", turn, writer.Turn)
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		server := redistest.Start(t)
+		s := open(t, server.Client())
+		long, short, writer := hold("k"), hold("k"), waiting(hold("k"))
+		long.Kind, short.Kind, short.TTL = driver.Shared, driver.Shared, 500*time.Millisecond
+		long, short = acquire(t, s, long), acquire(t, s, short)
+		turns := watch(t, s, writer.Key)
+		_, err := s.Acquire(t.Context(), writer)
+		want(t, err, driver.ErrNotAcquired)
+		must(t, release(s, long))
+		eventually(t, "the end of the other's time", func() bool {
+			info, err := s.Inspect(t.Context(), short.Key)
+			return err == nil && !info.Held
+		})
+		want(t, release(s, short), driver.ErrGone)
+		if server.Client().Exists(t.Context(), "k").Val() != 0 {
+			t.Error("the key is left, and nobody has it")
 		}
-	case <-time.After(5 * time.Second):
-		t.Error("the waiter was not woken")
-	}
+		awaitTurn(t, turns, writer.Turn)
+	})
 }
 
 // Two permits are released before the first waiter acquires. The second waiter is woken too.
 func TestLimited_WakesNextWaiter(t *testing.T) {
-	s := open(t, redistest.Start(t).Client())
-	permit := func() driver.Hold {
-		h := waiting(hold("k"))
-		h.Kind, h.Limit, h.Fair = driver.Limited, 2, true
-		return h
-	}
-	held := []driver.Hold{acquire(t, s, permit()), acquire(t, s, permit())}
-	first, second := permit(), permit()
-	for _, h := range []driver.Hold{first, second} {
-		_, err := s.Acquire(t.Context(), h)
-		want(t, err, driver.ErrNotAcquired)
-	}
-	turns := make(chan string, 9)
-	defer s.Watch(first.Key, func(turn string) { turns <- turn })()
-	<-turns
-	for _, h := range held {
-		must(t, release(s, h))
-	}
-	acquire(t, s, first)
-	for turn := ""; turn != second.Turn; {
-		select {
-		case turn = <-turns:
-		case <-time.After(5 * time.Second):
-			t.Fatal("a permit is free, but its waiter was not woken")
+	t.Parallel()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		s := open(t, redistest.Start(t).Client())
+		permit := func() driver.Hold {
+			h := waiting(hold("k"))
+			h.Kind, h.Limit, h.Fair = driver.Limited, 2, true
+			return h
 		}
-	}
+		held := []driver.Hold{acquire(t, s, permit()), acquire(t, s, permit())}
+		first, second := permit(), permit()
+		for _, h := range []driver.Hold{first, second} {
+			_, err := s.Acquire(t.Context(), h)
+			want(t, err, driver.ErrNotAcquired)
+		}
+		turns := watch(t, s, first.Key)
+		for _, h := range held {
+			must(t, release(s, h))
+		}
+		acquire(t, s, first)
+		awaitTurn(t, turns, second.Turn)
+	})
 }
 
 // A writer waits for two readers. When the one with the longer TTL leaves, the writer is woken, so
@@ -283,13 +271,7 @@ func TestShared_ReleaseWakesWriter(t *testing.T) {
 	acquire(t, s, short)
 	_, err := s.Acquire(t.Context(), writer)
 	want(t, err, driver.ErrNotAcquired)
-	turns := make(chan string, 9)
-	defer s.Watch(writer.Key, func(turn string) { turns <- turn })()
-	<-turns
+	turns := watch(t, s, writer.Key)
 	must(t, release(s, long))
-	select {
-	case <-turns:
-	case <-time.After(5 * time.Second):
-		t.Error("the writer was not woken")
-	}
+	awaitTurn(t, turns, writer.Turn)
 }

@@ -51,39 +51,41 @@ func (o *legacyLock) release(ctx context.Context) {
 // its loss.
 func TestTimestamp_ExcludesLegacyClient(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
-	rdb := redistest.Start(t).Client()
-	store := redisstore.NewTimestamp(rdb)
-	old := &legacyLock{rdb: rdb, key: "k", ttl: time.Second}
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx := t.Context()
+		rdb := redistest.Start(t).Client()
+		store := redisstore.NewTimestamp(rdb)
+		old := &legacyLock{rdb: rdb, key: "k", ttl: time.Second}
 
-	h := acquire(t, store.Store, hold("k"))
-	if old.try(ctx) {
-		t.Fatal("the old side got what is held")
-	}
-	if ttl := rdb.PTTL(ctx, "k").Val(); ttl < 69*time.Second || ttl > 71*time.Second {
-		t.Errorf("a lock of a minute stays for %v, want 10 s more", ttl)
-	}
-	must(t, release(store.Store, h))
-	if !old.try(ctx) {
-		t.Fatal("the old side did not get what is free")
-	}
-	_, err := store.Acquire(ctx, hold("k"))
-	var busy *driver.NotAcquiredError
-	if !errors.As(err, &busy) || !busy.Silent || busy.RetryAfter > old.ttl {
-		t.Errorf("beside the old side: %+v", err)
-	}
+		h := acquire(t, store.Store, hold("k"))
+		if old.try(ctx) {
+			t.Fatal("the old side got what is held")
+		}
+		if ttl := rdb.PTTL(ctx, "k").Val(); ttl < 69*time.Second || ttl > 71*time.Second {
+			t.Errorf("a lock of a minute stays for %v, want 10 s more", ttl)
+		}
+		must(t, release(store.Store, h))
+		if !old.try(ctx) {
+			t.Fatal("the old side did not get what is free")
+		}
+		_, err := store.Acquire(ctx, hold("k"))
+		var busy *driver.NotAcquiredError
+		if !errors.As(err, &busy) || !busy.Silent || busy.RetryAfter > old.ttl {
+			t.Errorf("beside the old side: %+v", err)
+		}
 
-	short := hold("k")
-	short.TTL = time.Second
-	eventually(t, "the old side's lock ends", func() bool { _, err := store.Acquire(ctx, short); return err == nil })
-	old.release(ctx)
-	_, err = store.Extend(ctx, short)
-	must(t, err)
-	eventually(t, "ours ends", func() bool { return old.try(ctx) })
-	want(t, release(store.Store, short), driver.ErrLost)
-	if rdb.Exists(ctx, "k").Val() != 1 {
-		t.Error("a late release freed the old side's lock")
-	}
+		short := hold("k")
+		short.TTL = time.Second
+		eventually(t, "the old side's lock ends", func() bool { _, err := store.Acquire(ctx, short); return err == nil })
+		old.release(ctx)
+		_, err = store.Extend(ctx, short)
+		must(t, err)
+		eventually(t, "ours ends", func() bool { return old.try(ctx) })
+		want(t, release(store.Store, short), driver.ErrLost)
+		if rdb.Exists(ctx, "k").Val() != 1 {
+			t.Error("a late release freed the old side's lock")
+		}
+	})
 }
 
 // A different timestamp at the key ends the hold.
