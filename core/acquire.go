@@ -45,6 +45,7 @@ func (locks *Locks) Acquire(ctx context.Context, key string, opts ...Option) (*L
 type waiter struct {
 	locks      *Locks
 	ctx        context.Context // as passed to Acquire
+	ctxDone    <-chan struct{} // ctx.Done(), so that a queued waiter need not call user code
 	backendCtx context.Context // ctx with the values that the Tracer added
 	settings                   // its Hold describes the latest attempt
 	arrived    time.Time
@@ -78,7 +79,7 @@ const (
 type transition struct {
 	step  step
 	lease *Lease // for stepReturn
-	err   error  // for stepReturn
+	err   error  // for stepReturn, and the obstacle for stepCanceled
 }
 
 type step uint8
@@ -87,6 +88,8 @@ const (
 	stepReturn step = iota
 	stepAttempt
 	stepSleep
+	stepEnter    // it is not registered with its key
+	stepCanceled // its context has ended, and it has left the key
 )
 
 // run validates the call, acquires the lock and reports it to the Tracer.
@@ -122,13 +125,18 @@ func (w *waiter) acquire() (*Lease, error) {
 		return nil, err
 	}
 
-	next := w.enter()
+	w.ctxDone = w.ctx.Done()
+	next := transition{step: stepEnter}
 	for {
 		switch next.step {
+		case stepEnter:
+			next = w.enter()
 		case stepAttempt:
 			next = w.handleReply(w.attempt())
 		case stepSleep:
 			next = w.sleep()
+		case stepCanceled:
+			return nil, w.contextError(next.err)
 		case stepReturn:
 			return next.lease, next.err
 		}
@@ -260,11 +268,13 @@ func (w *waiter) attempt() (driver.Grant, error) {
 	defer w.traceAttemptEnd()
 
 	// A context that cannot end needs no second goroutine.
-	if w.ctx.Done() == nil {
+	if w.ctxDone == nil {
 		return w.locks.callAcquire(w.backendCtx, w.Hold)
 	}
-	if w.ctx.Err() != nil {
+	select {
+	case <-w.ctxDone:
 		return driver.Grant{}, errAbandoned
+	default:
 	}
 
 	// The goroutine must not use w, which may be reused before the reply arrives.
@@ -278,7 +288,7 @@ func (w *waiter) attempt() (driver.Grant, error) {
 	select {
 	case <-call.done:
 		return call.grant, call.err
-	case <-w.ctx.Done():
+	case <-w.ctxDone:
 		locks.mu.Lock()
 		defer locks.unlock()
 		w.key.rollBackAbandonedLocked(call)
@@ -292,12 +302,10 @@ func (w *waiter) awaitCleanups() {
 	if w.cleanupsTried == nil {
 		return
 	}
-	ctx, cancel := context.WithDeadline(w.ctx, w.arrived.Add(driver.TripLimit))
-	defer cancel()
-
 	select {
 	case <-w.cleanupsTried:
-	case <-ctx.Done():
+	case <-w.ctxDone:
+	case <-time.After(time.Until(w.arrived.Add(driver.TripLimit))):
 	}
 }
 
@@ -310,30 +318,39 @@ func (w *waiter) sleep() transition {
 	select {
 	case next := <-w.wakeup:
 		return next
-	case <-w.ctx.Done():
+	case <-w.ctxDone:
 		return w.interruptSleep()
 	}
 }
 
 // interruptSleep removes a parked waiter whose context has ended.
 func (w *waiter) interruptSleep() transition {
-	locks, ks := w.locks, w.key
-	locks.mu.Lock()
-	defer locks.unlock()
-	ks.expireHoldsLocked()
-	err := w.contextError(w.obstacleLocked())
+	w.locks.mu.Lock()
+	defer w.locks.unlock()
+	w.key.expireHoldsLocked()
 
-	// A transition may have arrived at the same moment. A lease must not be dropped, and an attempt
-	// that will not be made must not count as in flight.
+	// A transition may have arrived at the same moment, and a lease must not be dropped.
 	select {
 	case next := <-w.wakeup:
-		if next.step == stepReturn {
+		switch next.step {
+		case stepReturn:
 			return next
+		case stepEnter:
+			return transition{step: stepCanceled}
 		}
-		ks.cancelCallLocked()
 	default:
 	}
-	return w.failLocked(err)
+	return w.cancelLocked()
+}
+
+// cancelLocked removes a waiter whose context has ended.
+func (w *waiter) cancelLocked() transition {
+	obstacle := w.obstacleLocked()
+	if w.state == attempting {
+		w.key.cancelCallLocked() // it will not report a reply
+	}
+	w.failLocked(obstacle)
+	return transition{step: stepCanceled, err: obstacle}
 }
 
 // personalizeRefusal adapts a refusal to this caller: it gets its own copy of a stored result, or

@@ -24,9 +24,10 @@ func (locks *Locks) callExtend(ctx context.Context, h driver.Hold) (grant driver
 	return grant, err
 }
 
+// callRelease ignores the end of ctx, because a lock must be freed anyway.
 func (locks *Locks) callRelease(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
 	err = errBackendPanic
-	locks.guard.Call("Backend.Release", func() { others, err = locks.backend.Release(ctx, h, after) })
+	locks.guard.Call("Backend.Release", func() { others, err = locks.backend.Release(withoutCancel(ctx), h, after) })
 	return others, err
 }
 

@@ -117,6 +117,82 @@ func TestTracer_Blocks(t *testing.T) {
 	}
 }
 
+// The first waiter blocks in WaitStart. The one behind it gets the key, and the first does too once
+// its Tracer has returned.
+func TestTracer_BlockedWaitStartDelaysNoOtherWaiter(t *testing.T) {
+	for name, c := range map[string]struct {
+		mode     core.Option
+		heldFor  time.Duration
+		isRemote bool // the second waiter is in another process
+	}{
+		"mutex":        {heldFor: time.Second},
+		"hand-off":     {heldFor: time.Millisecond},
+		"semaphore":    {mode: core.WithLimit(1), heldFor: time.Second},
+		"fair":         {mode: core.WithFair(), heldFor: 100 * time.Millisecond},
+		"fair, remote": {mode: core.WithFair(), heldFor: 100 * time.Millisecond, isRemote: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				backend := core.Local()
+				locks := newLocks(t, backend, c.mode, core.WithWait(core.Forever))
+				others := locks
+				if c.isRemote {
+					others = newLocks(t, backend, c.mode, core.WithWait(core.Forever))
+				}
+				holder := acquire(t, locks, "k")
+
+				var blocked sync.WaitGroup
+				defer blocked.Wait()
+				blocked.Go(func() { release(t, acquire(t, locks, "k", blockInWaitStart(time.Minute))) })
+				synctest.Wait()
+
+				time.AfterFunc(c.heldFor, func() { release(t, holder) })
+				began := time.Now()
+				release(t, acquire(t, others, "k"))
+				if late := time.Since(began) - c.heldFor; late > 50*time.Millisecond {
+					t.Errorf("the second waiter got the key %v after its release", late)
+				}
+			})
+		})
+	}
+}
+
+func TestTracer_SlowWaitStartKeepsItsPlace(t *testing.T) {
+	for name, c := range map[string]struct{ blocksFor, heldFor time.Duration }{
+		"returns before the release":   {time.Second, 2 * time.Second},
+		"returns just after a release": {10 * time.Millisecond, 5 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				locks := newLocks(t, core.Local(), core.WithWait(core.Forever))
+				holder := acquire(t, locks, "k")
+				slow := make(chan *core.Lease, 1)
+				go func() {
+					lease := acquire(t, locks, "k", blockInWaitStart(c.blocksFor))
+					slow <- lease
+					release(t, lease)
+				}()
+				synctest.Wait()
+
+				time.AfterFunc(c.heldFor, func() { release(t, holder) })
+				second := acquire(t, locks, "k")
+				release(t, second)
+				if first := <-slow; first.Fence() > second.Fence() {
+					t.Error("the second waiter passed the first")
+				}
+			})
+		})
+	}
+}
+
+func blockInWaitStart(d time.Duration) core.Option {
+	return core.WithTracer(hookTracer(func(method string) {
+		if method == "WaitStart" {
+			time.Sleep(d)
+		}
+	}))
+}
+
 // A lease expires at the very moment at which others are due for renewal, and logging that blocks.
 func TestLogger_BlocksWhileRenewalsAreDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -21,7 +21,8 @@ import (
 func (locks *Locks) Close(ctx context.Context) error {
 	locks.beginClose()
 
-	locks.lockWhen(ctx, func() bool { return locks.unfinishedLocked() == 0 })
+	stop := locks.lockWhen(ctx, func() bool { return locks.unfinishedLocked() == 0 })
+	defer stop()
 	unfinished := locks.unfinishedLocked()
 	locks.abandonLocked()
 	locks.unlock()
@@ -29,9 +30,10 @@ func (locks *Locks) Close(ctx context.Context) error {
 	// Let the last backend calls finish, because the process may exit as soon as Close returns.
 	flushCtx, cancel := context.WithTimeout(context.Background(), driver.TripLimit)
 	defer cancel()
-	locks.lockWhen(flushCtx, func() bool {
+	stopFlush := locks.lockWhen(flushCtx, func() bool {
 		return len(locks.keys)+locks.rollbacks+locks.completions+locks.runningCallbacks == 0
 	})
+	defer stopFlush()
 	locks.backendEvents.pending = nil // a slow Tracer does not get the rest after Close
 	locks.schedule.StopIfEmpty()
 	locks.unlock()
@@ -97,19 +99,22 @@ func (locks *Locks) abandonLocked() {
 }
 
 // lockWhen waits until done reports true or ctx ends, and returns with mu held. done is called with
-// mu held, each time that locks.changed is signaled.
-func (locks *Locks) lockWhen(ctx context.Context, done func() bool) {
-	stop := context.AfterFunc(ctx, func() {
+// mu held, each time that locks.changed is signaled. ctx may be user code, so call stop only after
+// mu is released.
+func (locks *Locks) lockWhen(ctx context.Context, done func() bool) (stop func() bool) {
+	ended := false // guarded by mu
+	stop = context.AfterFunc(ctx, func() {
 		locks.mu.Lock()
 		defer locks.unlock()
+		ended = true
 		locks.changed.Broadcast()
 	})
-	defer stop()
 
 	locks.mu.Lock()
-	for !done() && ctx.Err() == nil {
+	for !done() && !ended {
 		locks.changed.Wait()
 	}
+	return stop
 }
 
 // markAwaitedLocked makes Close wait for the lease's release even if the lease is lost. That is not

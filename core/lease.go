@@ -3,6 +3,7 @@ package core
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -16,6 +17,8 @@ type Lease struct {
 	fence  int64
 	parent context.Context // as passed to Acquire
 	scope  scope           // the value in its context
+
+	hasContext atomic.Bool // ctx is set, and may be read without the mutex
 
 	// The remaining fields are guarded by Locks.mu.
 	ctx         context.Context // created on first use, because most short leases never need it
@@ -124,19 +127,29 @@ func (l *Lease) Context() context.Context {
 	if l == nil || l.parent == nil {
 		return context.Background()
 	}
+	if l.hasContext.Load() {
+		return l.ctx
+	}
+
+	ctx, cancel := withScope(l.parent, &l.scope)
 	l.locks.mu.Lock()
 	defer l.locks.unlock()
-	return l.contextLocked()
+	return l.setContextLocked(ctx, cancel)
 }
 
-func (l *Lease) contextLocked() context.Context {
-	if l.ctx == nil {
-		l.ctx, l.cancel = context.WithCancelCause(context.WithValue(l.parent, scopeKey{}, &l.scope))
-		if l.cause != nil {
-			l.cancel(l.cause)
-		}
+// setContextLocked makes ctx the lease's context unless it has one, and returns the lease's context.
+func (l *Lease) setContextLocked(ctx context.Context, cancel context.CancelCauseFunc) context.Context {
+	if l.ctx != nil {
+		cancel(nil)
+		return l.ctx
 	}
-	return l.ctx
+
+	l.ctx, l.cancel = ctx, cancel
+	if l.cause != nil {
+		cancel(l.cause)
+	}
+	l.hasContext.Store(true)
+	return ctx
 }
 
 // cancelLocked cancels the lease's context. The first cause wins.

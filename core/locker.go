@@ -52,10 +52,11 @@ func (l *Lease) runAndRelease(ctx context.Context, fn func(ctx context.Context) 
 
 // beginWork returns the lease's context for a function that Close must wait for.
 func (l *Lease) beginWork() context.Context {
+	ctx, cancel := withScope(l.parent, &l.scope)
 	l.locks.mu.Lock()
 	defer l.locks.unlock()
 	l.markAwaitedLocked()
-	return l.contextLocked()
+	return l.setContextLocked(ctx, cancel)
 }
 
 // FromContext returns the innermost lease whose context is ctx or an ancestor of it. The lease may

@@ -42,7 +42,7 @@ func AcquireAll(ctx context.Context, l Locker, keys []string, opts ...Option) (*
 	// All leases are children of one context, through which each finds the others. Nesting them
 	// instead would make every context lookup as slow as the list of keys is long.
 	m := &MultiLease{byKey: make(map[string][]*Lease, len(keys))}
-	groupCtx, cancel := context.WithCancelCause(context.WithValue(ctx, scopeKey{}, &scope{group: m, outer: scopeOf(ctx)}))
+	groupCtx, cancel := withScope(ctx, &scope{group: m, outer: scopeOf(ctx)})
 	m.ctx, m.cancel = groupCtx, cancel
 
 	var innermost *Lease

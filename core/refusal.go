@@ -66,7 +66,8 @@ func (w *waiter) timeoutError(obstacle error) error {
 	return keyError("acquire", w.Key.Name, obstacle)
 }
 
-// contextError returns the error for a waiter whose context has ended. obstacle may be nil.
+// contextError returns the error for a waiter whose context has ended. obstacle may be nil. The
+// context may be user code, so mu must not be held.
 func (w *waiter) contextError(obstacle error) error {
 	cause := w.ctx.Err()
 	if reason := context.Cause(w.ctx); reason != cause {

@@ -13,8 +13,9 @@ import (
 // minResultKeep is longer than a waiter that missed its wake-up sleeps, so that it finds the result.
 const minResultKeep = 5 * time.Second
 
-// Release ends the lease and frees the lock. It works even if ctx has ended, and takes at most 2 s.
-// Whatever it returns, the lease is over and its context is canceled.
+// Release ends the lease and frees the lock. It works even if ctx has ended, and makes at most one
+// backend call, which a backend must end within 2 s. Whatever it returns, the lease is over and its
+// context is canceled.
 //
 // The errors are:
 //   - [ErrLost] if the lease had already ended. Another holder's lock is not touched.
@@ -85,7 +86,7 @@ func (l *Lease) release(ctx context.Context, after driver.After) error {
 	if step == releaseNeedsBackend {
 		call := l.hold.beginReleaseLocked()
 		locks.unlock()
-		others, backendErr := locks.callRelease(withoutCancel(ctx), l.hold.Hold, call.after)
+		others, backendErr := locks.callRelease(ctx, l.hold.Hold, call.after)
 		locks.mu.Lock()
 		err = l.hold.finishReleaseLocked(call, others, backendErr)
 	}

@@ -20,9 +20,7 @@ func (w *waiter) handleReply(grant driver.Grant, err error) transition {
 	ks.expireHoldsLocked()
 
 	if err == errAbandoned {
-		err = w.contextError(w.obstacleLocked())
-		ks.cancelCallLocked()
-		return w.failLocked(err)
+		return w.cancelLocked()
 	}
 	ks.recordReplyLocked(w.Since, err)
 

@@ -10,7 +10,8 @@ import (
 //
 // The methods are called concurrently, and never while the engine's mutex is held. They should
 // return quickly. A method that blocks delays the Acquire or Release that it traces, but never a
-// renewal. A panic is recovered and logged, and the call goes on.
+// renewal. WaitEnd, HoldStart, AcquireEnd and ReleaseStart may run while their caller holds the
+// lock, so their time counts as its work. A panic is recovered and logged, and the call goes on.
 //
 // A context that a Tracer returns is passed to the backend only. It does not become the lease's
 // context, because a handler's spans would then be children of a span that has ended.
@@ -24,7 +25,8 @@ type Tracer interface {
 	AcquireEnd(ctx context.Context, e AcquireEnd) (mark any)
 
 	// WaitStart and WaitEnd enclose the time that an Acquire waits for another holder. They are
-	// called as a pair, between AcquireStart and AcquireEnd.
+	// called as a pair, between AcquireStart and AcquireEnd. If the waiter's turn comes while
+	// WaitStart has been running for more than 25 ms, it goes to the back of the queue.
 	WaitStart(ctx context.Context, key string)
 	WaitEnd(ctx context.Context, key string)
 

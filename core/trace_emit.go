@@ -11,13 +11,14 @@ import (
 
 // acquireTrace collects the data for an AcquireEnd event.
 type acquireTrace struct {
-	start      AcquireStart
-	reentered  bool
-	handedOff  bool
-	waitState  waitState
-	holderNote string
-	holder     *holdTrace // of the local holder that blocked the waiter
-	hold       *holdTrace // of the hold that the waiter began
+	start       AcquireStart
+	reentered   bool
+	handedOff   bool
+	waitState   waitState // the waiter changes it only under Locks.mu
+	waitStartAt instant   // when it became waitDue
+	holderNote  string
+	holder      *holdTrace // of the local holder that blocked the waiter
+	hold        *holdTrace // of the hold that the waiter began
 
 	inGate, inBackend, forHolder time.Duration
 }
@@ -27,7 +28,7 @@ type waitState uint8
 
 const (
 	waitNone waitState = iota
-	waitDue
+	waitDue            // the waiter is about to call WaitStart, or is in that call
 	waitReported
 )
 
@@ -180,9 +181,13 @@ func (w *waiter) traceParkLocked() {
 		w.trace.holder = w.key.localHolderTraceLocked()
 	}
 	if w.trace.waitState == waitNone && !errors.Is(w.key.lastFailure, ErrUnavailable) {
-		w.trace.waitState = waitDue
+		w.trace.waitState, w.trace.waitStartAt = waitDue, w.locks.now()
 	}
 }
+
+// isInWaitStartLocked reports whether the waiter is running user code instead of sleeping, and may
+// therefore be slow to act on a transition.
+func (w *waiter) isInWaitStartLocked() bool { return w.trace.waitState == waitDue }
 
 func (w *waiter) traceAttemptEnd() {
 	if w.tracer != nil {
@@ -193,10 +198,20 @@ func (w *waiter) traceAttemptEnd() {
 // traceSleepStart returns the argument for traceSleepEnd. There must be a Tracer.
 func (w *waiter) traceSleepStart() time.Time {
 	if w.trace.waitState == waitDue {
-		w.trace.waitState = waitReported
-		w.locks.guard.Call("Tracer.WaitStart", func() { w.tracer.WaitStart(w.backendCtx, w.Key.Name) })
+		w.traceWaitStart()
 	}
 	return time.Now()
+}
+
+func (w *waiter) traceWaitStart() {
+	w.locks.guard.Call("Tracer.WaitStart", func() { w.tracer.WaitStart(w.backendCtx, w.Key.Name) })
+
+	w.locks.mu.Lock()
+	defer w.locks.unlock()
+	w.trace.waitState = waitReported
+	if w.state == attempting {
+		w.locks.schedule.Remove(w) // it was woken meanwhile, and has returned in time
+	}
 }
 
 // traceSleepEnd attributes a sleep to its cause.

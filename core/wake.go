@@ -22,6 +22,10 @@ const (
 	// obstacleRecheck is how often a waiter whose wait is over checks whether a reply has arrived.
 	obstacleRecheck = 5 * time.Millisecond
 
+	// waitStartTimeout is how long a waiter that is still in the Tracer's WaitStart may hold up the
+	// queue. It is less than replyTimeout, so that the delay is not mistaken for a silent backend.
+	waitStartTimeout = 25 * time.Millisecond
+
 	// wakeFanOut is how many waiters each success wakes when several can succeed. The number of
 	// attempts doubles with each round trip, so a thousand waiters are served in ten.
 	wakeFanOut = 2
@@ -42,11 +46,14 @@ func (w *waiter) parkLocked(heartbeat time.Duration) {
 	}
 }
 
-// onDueLocked handles the end of the waiter's wait, or a fair waiter's heartbeat.
+// onDueLocked handles the end of the waiter's wait, a fair waiter's heartbeat, or waitStartTimeout.
 func (w *waiter) onDueLocked() {
 	ks := w.key
 	ks.expireHoldsLocked()
 	if w.state == attempting {
+		if w.isInWaitStartLocked() {
+			w.evictLocked()
+		}
 		return // it checks its time when the reply arrives
 	}
 
@@ -75,8 +82,28 @@ func (w *waiter) wakeLocked() {
 		w.missedWakeup = true
 		return
 	}
+	w.sendAttemptLocked()
+}
+
+// sendAttemptLocked tells a sleeping waiter to attempt.
+func (w *waiter) sendAttemptLocked() {
 	w.startAttemptLocked()
 	w.wakeup <- transition{step: stepAttempt}
+
+	if w.isInWaitStartLocked() {
+		w.locks.schedule.Set(w, w.locks.timeOf(w.trace.waitStartAt).Add(waitStartTimeout))
+	}
+}
+
+// evictLocked removes a waiter that was told to attempt but is blocked in the Tracer, so that the
+// next one gets the wake-up. It joins the back of the queue when the Tracer returns.
+func (w *waiter) evictLocked() {
+	<-w.wakeup // it cannot have received that, because it takes mu after WaitStart
+	w.key.cancelCallLocked()
+	w.failLocked(nil)
+
+	w.Turn = ""
+	w.wakeup <- transition{step: stepEnter}
 }
 
 // rejectParkedLocked fails all parked waiters, each with its own result of newError. Waiters that
@@ -163,8 +190,7 @@ func (ks *keyState) promoteBacklogLocked() {
 	ks.queue.remove(w)
 	ks.queue.add(w)
 	if wasParked {
-		w.startAttemptLocked()
-		w.wakeup <- transition{step: stepAttempt}
+		w.sendAttemptLocked()
 	}
 }
 

@@ -10,10 +10,11 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// faultyCallbacks is a Tracer and a log handler that sometimes panics or blocks. It blocks only in
-// events that belong to no Acquire, so the checker's time limits for Acquire still apply.
+// faultyCallbacks is a Tracer and a log handler that sometimes panics or blocks. It blocks only
+// where the caller does not hold the lock, so the checker's time limits for other callers still apply.
 type faultyCallbacks struct {
 	slog.Handler
+	checker  *checker
 	rate     float64
 	maxDelay time.Duration
 
@@ -24,6 +25,7 @@ type faultyCallbacks struct {
 func (w *world) callbackOptions() []core.Option {
 	f := &faultyCallbacks{
 		Handler:  slog.DiscardHandler,
+		checker:  w.checker,
 		rate:     w.badCallbacks,
 		maxDelay: min(3*w.ttl, 20*time.Second),
 		rand:     w.random(),
@@ -81,7 +83,15 @@ func (f *faultyCallbacks) HoldEnd(e core.HoldEnd) {
 	f.mayPanic()
 }
 
-func (f *faultyCallbacks) WaitStart(context.Context, string)           { f.mayPanic() }
+func (f *faultyCallbacks) WaitStart(ctx context.Context, _ string) {
+	if c, ok := ctx.Value(claimKey{}).(*claim); ok && f.draw() < 2*f.rate {
+		delay := time.Duration(f.draw() * float64(f.maxDelay))
+		f.checker.onTracerBlocks(c, delay)
+		time.Sleep(delay)
+	}
+	f.mayPanic()
+}
+
 func (f *faultyCallbacks) WaitEnd(context.Context, string)             { f.mayPanic() }
 func (f *faultyCallbacks) HoldStart(core.HoldStart)                    { f.mayPanic() }
 func (f *faultyCallbacks) ReleaseEnd(context.Context, core.ReleaseEnd) { f.mayPanic() }

@@ -82,6 +82,8 @@ type claim struct {
 	lease    *core.Lease
 	until    time.Time // the lease must last until then unless it is released
 	leaving  bool      // Release was called
+
+	blockedUntil time.Time // when its WaitStart returns; zero unless that blocks
 }
 
 // run is one run of Once's function.
@@ -201,6 +203,14 @@ func (ck *checker) beforeAcquire(u *user, a request) *claim {
 	return c
 }
 
+// onTracerBlocks records that WaitStart delays c, which excuses c alone.
+func (ck *checker) onTracerBlocks(c *claim, delay time.Duration) {
+	ck.mu.Lock()
+	defer ck.mu.Unlock()
+	c.blockedUntil = time.Now().Add(delay)
+	ck.note(c.key, "%s blocks in WaitStart for %v", c.name, delay)
+}
+
 // onAcquired checks exclusion, order, the fencing token and the TTL of a new lease.
 func (ck *checker) onAcquired(c *claim, lease *core.Lease) {
 	ck.mu.Lock()
@@ -255,7 +265,8 @@ func (ck *checker) onAcquired(c *claim, lease *core.Lease) {
 // checkOrder checks that c, which took the last permit, did not pass an earlier waiter.
 func (ck *checker) checkOrder(c *claim) {
 	for _, other := range ck.key(c.key).claims {
-		if other.lease == nil && c.calledAt.Sub(other.calledAt) > ck.roundTrip && ck.healthySince(other.calledAt) {
+		isWaiting := other.lease == nil && other.blockedUntil.IsZero()
+		if isWaiting && c.calledAt.Sub(other.calledAt) > ck.roundTrip && ck.healthySince(other.calledAt) {
 			ck.failLocked(c.key, "%s got the last permit ahead of a waiter that came %v earlier", c.name, c.calledAt.Sub(other.calledAt))
 		}
 	}
@@ -309,11 +320,12 @@ func (ck *checker) onRefused(c *claim, err error) {
 	if ck.healthySince(c.calledAt) && !c.redlock && (!c.fallback || ck.truth.forced[c.key].IsZero()) {
 		late = ck.slack()
 	}
+	blockedFor := max(0, c.blockedUntil.Sub(c.calledAt))
 	switch {
-	case took-late > c.wait:
+	case took-late > max(c.wait, blockedFor):
 		ck.failLocked(c.key, "%s has waited for %v", c.name, took)
 	case c.leave > 0 && took+1 >= c.leave:
-		if took > c.leave {
+		if took > max(c.leave, blockedFor) {
 			ck.failLocked(c.key, "%s could not leave at once", c.name)
 		}
 	case errors.Is(err, core.ErrLost), errors.Is(err, core.ErrMaxHold): // an earlier lease of an AcquireAll has ended
@@ -487,7 +499,7 @@ func (ck *checker) poll() {
 			switch {
 			case c.holds():
 				k.held, k.free = true, later(k.free, now.Add(c.ttl/50)) // which the server's clock may need
-			case c.lease == nil && c.wait > 0 && now.Sub(c.calledAt) > ck.slack():
+			case c.lease == nil && c.wait > 0 && now.Sub(later(c.calledAt, c.blockedUntil)) > ck.slack():
 				waiter = c
 			}
 		}

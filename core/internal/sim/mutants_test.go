@@ -129,6 +129,12 @@ var mutants = []mutant{
 		},
 	},
 	{
+		"a Tracer that blocks in WaitStart stalls the queue",
+		[]edit{
+			{"core/wake.go", "\t\t\tw.evictLocked()\n", ""},
+		},
+	},
+	{
 		"a worker that returns a permit and asks again passes the waiters",
 		[]edit{
 			{"core/acquire.go", "w.Kind == Limited && ks.queue.hasWaitedWithLimit(w.Limit)", "false"},

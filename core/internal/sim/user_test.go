@@ -82,6 +82,9 @@ type claims struct {
 
 func (u *user) claims(a request) *claims { return &claims{user: u, request: a, began: time.Now()} }
 
+// claimKey is the context key under which the Tracer finds the *claim of an Acquire.
+type claimKey struct{}
+
 // Acquire implements core.Locker.
 func (c *claims) Acquire(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
 	a := c.request
@@ -92,7 +95,7 @@ func (c *claims) Acquire(ctx context.Context, key string, opts ...core.Option) (
 		a.leave = max(1, a.leave-time.Since(c.began))
 	}
 	claim := c.checker.beforeAcquire(c.user, a)
-	lease, err := c.locks.Acquire(ctx, key, append(c.options(), opts...)...)
+	lease, err := c.locks.Acquire(context.WithValue(ctx, claimKey{}, claim), key, append(c.options(), opts...)...)
 	if err != nil {
 		c.checker.onRefused(claim, err)
 		return nil, err
