@@ -18,28 +18,15 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/echo5lock"
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func do(handler http.Handler, method, target string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	handler.ServeHTTP(w, httptest.NewRequest(method, target, nil))
-	return w
+func withKeyRecorder(key *string) echo5lock.Option {
+	return echo5lock.WithLocker(adaptertest.RecordingLocker(key))
 }
 
-func post(handler http.Handler, target string) *httptest.ResponseRecorder {
-	return do(handler, http.MethodPost, target)
-}
-
-func refusing(err error) echo5lock.Option {
-	return echo5lock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }))
-}
-
-// noting returns a Locker that records the last key.
-func noting(key *string) echo5lock.Option {
-	return echo5lock.WithLocker(core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {
-		*key = k
-		return nil, nil
-	}))
+func withRefusingLocker(err error) echo5lock.Option {
+	return echo5lock.WithLocker(adaptertest.RefusingLocker(err))
 }
 
 func ok(c *echo.Context) error { return c.NoContent(http.StatusOK) }
@@ -60,8 +47,8 @@ func TestCustomErrorHandler(t *testing.T) {
 		}
 		_ = c.HTML(echo.StatusCode(err), "<p>"+httpErr.Message)
 	}
-	e.POST("/o/:id", ok, echo5lock.ByParam("id", refusing(&core.NotAcquiredError{Key: "id:1", RetryAfter: 30 * time.Second})))
-	w := post(e, "/o/1")
+	e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(&core.NotAcquiredError{Key: "id:1", RetryAfter: 30 * time.Second})))
+	w := adaptertest.Post(e, "/o/1", "")
 	var held *core.NotAcquiredError
 	var refusal *httplock.Refusal
 	if !errors.As(got, &held) || !errors.As(got, &refusal) || held.Key != "id:1" {
@@ -81,8 +68,8 @@ func TestDefaultErrorHandler(t *testing.T) {
 	e := echo.New()
 	inner := echo.DefaultHTTPErrorHandler(true)
 	e.HTTPErrorHandler = func(c *echo.Context, err error) { inner(c, fmt.Errorf("wrapped: %w", err)) }
-	e.POST("/o/:id", ok, echo5lock.ByParam("id", refusing(core.ErrNotAcquired)))
-	w := post(e, "/o/1")
+	e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(core.ErrNotAcquired)))
+	w := adaptertest.Post(e, "/o/1", "")
 	if w.Code != http.StatusConflict || w.Header().Get("Content-Type") != "application/problem+json" ||
 		!strings.Contains(w.Body.String(), httplock.TypeBusy) {
 		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
@@ -91,7 +78,7 @@ func TestDefaultErrorHandler(t *testing.T) {
 
 func TestClientGone(t *testing.T) {
 	e := echo.New()
-	e.POST("/o/:id", ok, echo5lock.ByParam("id", refusing(context.Canceled)))
+	e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(context.Canceled)))
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	w := httptest.NewRecorder()
@@ -113,8 +100,8 @@ func TestErrorHandlerOption(t *testing.T) {
 		{"does nothing", func(*echo.Context, error) error { return nil }, http.StatusConflict},
 	} {
 		e := echo.New()
-		e.POST("/o/:id", ok, echo5lock.ByParam("id", refusing(core.ErrNotAcquired), echo5lock.WithErrorHandler(q.handle)))
-		if w := post(e, "/o/1"); w.Code != q.status {
+		e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(core.ErrNotAcquired), echo5lock.WithErrorHandler(q.handle)))
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != q.status {
 			t.Errorf("%s: %d, want %d", q.name, w.Code, q.status)
 		}
 	}
@@ -129,9 +116,9 @@ func TestErrorHandlerBehindAWrappedWriter(t *testing.T) {
 			return next(c)
 		}
 	})
-	e.POST("/o/:id", ok, echo5lock.ByParam("id", refusing(core.ErrNotAcquired), echo5lock.WithErrorHandler(
+	e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(core.ErrNotAcquired), echo5lock.WithErrorHandler(
 		func(c *echo.Context, _ error) error { return c.String(http.StatusConflict, "mine") })))
-	if w := post(e, "/o/1"); w.Code != http.StatusConflict || w.Body.String() != "mine" {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusConflict || w.Body.String() != "mine" {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -139,27 +126,27 @@ func TestErrorHandlerBehindAWrappedWriter(t *testing.T) {
 func TestPre(t *testing.T) {
 	key := ""
 	e := echo.New()
-	e.Pre(echo5lock.By(echo5lock.Query("q"), noting(&key)))
+	e.Pre(echo5lock.By(echo5lock.Query("q"), withKeyRecorder(&key)))
 	e.POST("/o/:id", ok)
-	if w := post(e, "/o/1?q=7"); w.Code != http.StatusOK || key != "q:7" {
+	if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusOK || key != "q:7" {
 		t.Errorf("%d, key %q", w.Code, key)
 	}
 	key = ""
-	if w := post(e, "/nowhere"); w.Code != http.StatusNotFound || key != "" {
+	if w := adaptertest.Post(e, "/nowhere", ""); w.Code != http.StatusNotFound || key != "" {
 		t.Errorf("no route: %d, key %q", w.Code, key)
 	}
-	if w := post(e, "/o/1"); w.Code != http.StatusBadRequest {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusBadRequest {
 		t.Errorf("no key: %d", w.Code)
 	}
 
 	for _, middleware := range []echo.MiddlewareFunc{
-		echo5lock.ByParam("id", noting(&key)), // a parameter before the routing
-		echo5lock.By(echo5lock.Query("q"), noting(&key), echo5lock.WithPerRoute()),
+		echo5lock.ByParam("id", withKeyRecorder(&key)), // a parameter before the routing
+		echo5lock.By(echo5lock.Query("q"), withKeyRecorder(&key), echo5lock.WithPerRoute()),
 	} {
 		e = echo.New()
 		e.Pre(middleware)
 		e.POST("/o/:id", ok)
-		if w := post(e, "/o/1?q=7"); w.Code != http.StatusInternalServerError {
+		if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusInternalServerError {
 			t.Errorf("a mistake of the program: %d", w.Code)
 		}
 	}
@@ -168,7 +155,7 @@ func TestPre(t *testing.T) {
 // Wildcards, and what echo answers itself.
 func TestRoutes(t *testing.T) {
 	key := ""
-	byRest := echo5lock.ByParam("*", noting(&key))
+	byRest := echo5lock.ByParam("*", withKeyRecorder(&key))
 	e := echo.New()
 	e.POST("/files/*", ok, byRest)
 	e.Any("/any/*", ok, byRest)
@@ -187,23 +174,23 @@ func TestRoutes(t *testing.T) {
 		{http.MethodPost, "/files/", "", 400},
 	} {
 		key = ""
-		if w := do(e, q.method, q.target); w.Code != q.status || key != q.want {
+		if w := adaptertest.Send(e, q.method, q.target, ""); w.Code != q.status || key != q.want {
 			t.Errorf("%s %s: %d, key %q; want %d, %q", q.method, q.target, w.Code, key, q.status, q.want)
 		}
 	}
 
 	e = echo.New()
-	e.Use(echo5lock.ByParam("id", noting(&key)))
+	e.Use(echo5lock.ByParam("id", withKeyRecorder(&key)))
 	e.POST("/o/:id", ok)
 	for method, status := range map[string]int{http.MethodOptions: 204, http.MethodGet: 405} {
 		key = ""
-		if w := do(e, method, "/o/1"); w.Code != status || key != "" {
+		if w := adaptertest.Send(e, method, "/o/1", ""); w.Code != status || key != "" {
 			t.Errorf("%s: %d, key %q", method, w.Code, key)
 		}
 	}
 	e.RouteNotFound("/*", func(c *echo.Context) error { return c.NoContent(http.StatusGone) })
 	key = ""
-	if w := post(e, "/nowhere"); w.Code != http.StatusGone || key != "" {
+	if w := adaptertest.Post(e, "/nowhere", ""); w.Code != http.StatusGone || key != "" {
 		t.Errorf("a page for what is not found: %d, key %q", w.Code, key)
 	}
 }
@@ -221,7 +208,7 @@ func TestRouterConfigurations(t *testing.T) {
 		}
 		e := echo.NewWithConfig(echo.Config{Router: echo.NewConcurrentRouter(echo.NewRouter(config))})
 		for _, path := range []string{"/:shop/:id", "/:shop/%41/:id", "/:shop/A/:id"} {
-			e.POST(path, pay, echo5lock.By(echo5lock.Join(shop, id), noting(&key)))
+			e.POST(path, pay, echo5lock.By(echo5lock.Join(shop, id), withKeyRecorder(&key)))
 		}
 		for target, want := range map[string]string{
 			"/a/b":           core.JoinKey("shop:a", "id:b"),
@@ -231,7 +218,7 @@ func TestRouterConfigurations(t *testing.T) {
 			"/%2541/%41/%42": core.JoinKey("shop:%41", "id:B"),
 		} {
 			key = ""
-			w := post(e, target)
+			w := adaptertest.Post(e, target, "")
 			if config.UnescapePathParamValues || config.UseEscapedPathForMatching {
 				want = read // older versions of echo decode some twice; the handler's order is the one to lock
 			}
@@ -251,13 +238,13 @@ func TestAnyIsOneOperation(t *testing.T) {
 		e, paid, again := echo.New(), 0, 0
 		e.Any("/orders/:order/pay", func(c *echo.Context) error {
 			if paid++; name == "at once" && paid == 1 {
-				again = do(e, "PAY", "/orders/42/pay").Code
+				again = adaptertest.Send(e, "PAY", "/orders/42/pay", "").Code
 			}
 			return ok(c)
 		}, echo5lock.ByParam("order", append(opts, echo5lock.WithLocker(locktest.New(t)))...))
-		first := post(e, "/orders/42/pay").Code
+		first := adaptertest.Post(e, "/orders/42/pay", "").Code
 		if name == "later" {
-			again = do(e, "PAY", "/orders/42/pay").Code
+			again = adaptertest.Send(e, "PAY", "/orders/42/pay", "").Code
 		}
 		if first != http.StatusOK || again != http.StatusConflict || paid != 1 {
 			t.Errorf("%s: %d and %d, paid %d times", name, first, again, paid)
@@ -272,7 +259,7 @@ func TestAutomaticHEAD(t *testing.T) {
 	e.GET("/o/:id", func(c *echo.Context) error { return c.String(status, "") },
 		echo5lock.ByParam("id", echo5lock.WithLocker(locktest.New(t)), echo5lock.WithCooldown(time.Minute)))
 	for _, want := range []int{http.StatusInternalServerError, http.StatusOK, http.StatusConflict} {
-		if w := do(e, http.MethodHead, "/o/1"); w.Code != want {
+		if w := adaptertest.Send(e, http.MethodHead, "/o/1", ""); w.Code != want {
 			t.Errorf("%d, want %d", w.Code, want)
 		}
 		status = http.StatusOK
@@ -310,13 +297,13 @@ func TestLease(t *testing.T) {
 		}
 		return nil
 	}, echo5lock.ByParam("id", echo5lock.WithLocker(locktest.New(t)), echo5lock.WithCooldown(time.Minute)))
-	if w := post(e, "/o/1?panics=1"); w.Code != http.StatusBadGateway {
+	if w := adaptertest.Post(e, "/o/1?panics=1", ""); w.Code != http.StatusBadGateway {
 		t.Errorf("a panic: %d", w.Code)
 	}
-	if w := post(e, "/o/1"); w.Code != http.StatusOK {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusOK {
 		t.Errorf("%d", w.Code)
 	}
-	if w := post(e, "/o/1"); w.Code != http.StatusConflict {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusConflict {
 		t.Errorf("an empty 200 is a success: %d", w.Code)
 	}
 }
@@ -329,14 +316,14 @@ func TestCooldown_ErrorAfterBareStatus(t *testing.T) {
 		return errors.New("failed")
 	}, echo5lock.ByParam("id", echo5lock.WithLocker(locktest.New(t)), echo5lock.WithCooldown(time.Minute)))
 	for range 2 {
-		if w := post(e, "/o/1"); w.Code != http.StatusOK {
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusOK {
 			t.Errorf("%d", w.Code)
 		}
 	}
 }
 
 // An accepted error is rendered by the service's error handler, and replayed as it was.
-func TestReplayOfAnError(t *testing.T) {
+func TestReplay_AcceptedError(t *testing.T) {
 	runs := 0
 	e := echo.New()
 	e.HTTPErrorHandler = func(c *echo.Context, err error) {
@@ -349,7 +336,7 @@ func TestReplayOfAnError(t *testing.T) {
 		echo5lock.By(echo5lock.Param("key"), echo5lock.WithLocker(locktest.New(t)), echo5lock.WithReplay(time.Hour),
 			echo5lock.WithSuccess(func(_ *echo.Context, err error) bool { return errors.Is(err, declined) })))
 	for range 2 {
-		if w := post(e, "/o/1"); w.Code != http.StatusPaymentRequired || w.Body.String() != "<p>declined" || runs != 1 {
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusPaymentRequired || w.Body.String() != "<p>declined" || runs != 1 {
 			t.Errorf("%d %s, %d runs", w.Code, w.Body, runs)
 		}
 	}

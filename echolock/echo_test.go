@@ -16,28 +16,15 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/echolock"
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func do(handler http.Handler, method, target string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	handler.ServeHTTP(w, httptest.NewRequest(method, target, nil))
-	return w
+func withKeyRecorder(key *string) echolock.Option {
+	return echolock.WithLocker(adaptertest.RecordingLocker(key))
 }
 
-func post(handler http.Handler, target string) *httptest.ResponseRecorder {
-	return do(handler, http.MethodPost, target)
-}
-
-func refusing(err error) echolock.Option {
-	return echolock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }))
-}
-
-// noting returns a Locker that records the last key.
-func noting(key *string) echolock.Option {
-	return echolock.WithLocker(core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {
-		*key = k
-		return nil, nil
-	}))
+func withRefusingLocker(err error) echolock.Option {
+	return echolock.WithLocker(adaptertest.RefusingLocker(err))
 }
 
 func ok(c echo.Context) error { return c.NoContent(http.StatusOK) }
@@ -55,8 +42,8 @@ func TestCustomErrorHandler(t *testing.T) {
 		}
 		_ = c.HTML(httpErr.Code, "<p>"+fmt.Sprint(httpErr.Message))
 	}
-	e.POST("/o/:id", ok, echolock.ByParam("id", refusing(&core.NotAcquiredError{Key: "id:1", RetryAfter: 30 * time.Second})))
-	w := post(e, "/o/1")
+	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(&core.NotAcquiredError{Key: "id:1", RetryAfter: 30 * time.Second})))
+	w := adaptertest.Post(e, "/o/1", "")
 	var held *core.NotAcquiredError
 	var refusal *httplock.Refusal
 	if !errors.As(got, &held) || !errors.As(got, &refusal) || held.Key != "id:1" {
@@ -70,7 +57,7 @@ func TestCustomErrorHandler(t *testing.T) {
 
 func TestClientGone(t *testing.T) {
 	e := echo.New()
-	e.POST("/o/:id", ok, echolock.ByParam("id", refusing(context.Canceled)))
+	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(context.Canceled)))
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	w := httptest.NewRecorder()
@@ -92,8 +79,8 @@ func TestErrorHandlerOption(t *testing.T) {
 		{"does nothing", func(echo.Context, error) error { return nil }, http.StatusConflict},
 	} {
 		e := echo.New()
-		e.POST("/o/:id", ok, echolock.ByParam("id", refusing(core.ErrNotAcquired), echolock.WithErrorHandler(q.handle)))
-		if w := post(e, "/o/1"); w.Code != q.status {
+		e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(core.ErrNotAcquired), echolock.WithErrorHandler(q.handle)))
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != q.status {
 			t.Errorf("%s: %d, want %d", q.name, w.Code, q.status)
 		}
 	}
@@ -102,27 +89,27 @@ func TestErrorHandlerOption(t *testing.T) {
 func TestPre(t *testing.T) {
 	key := ""
 	e := echo.New()
-	e.Pre(echolock.By(echolock.Query("q"), noting(&key)))
+	e.Pre(echolock.By(echolock.Query("q"), withKeyRecorder(&key)))
 	e.POST("/o/:id", ok)
-	if w := post(e, "/o/1?q=7"); w.Code != http.StatusOK || key != "q:7" {
+	if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusOK || key != "q:7" {
 		t.Errorf("%d, key %q", w.Code, key)
 	}
 	key = ""
-	if w := post(e, "/nowhere"); w.Code != http.StatusNotFound || key != "" {
+	if w := adaptertest.Post(e, "/nowhere", ""); w.Code != http.StatusNotFound || key != "" {
 		t.Errorf("no route: %d, key %q", w.Code, key)
 	}
-	if w := post(e, "/o/1"); w.Code != http.StatusBadRequest {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusBadRequest {
 		t.Errorf("no key: %d", w.Code)
 	}
 
 	for _, middleware := range []echo.MiddlewareFunc{
-		echolock.ByParam("id", noting(&key)), // a parameter before the routing
-		echolock.By(echolock.Query("q"), noting(&key), echolock.WithPerRoute()),
+		echolock.ByParam("id", withKeyRecorder(&key)), // a parameter before the routing
+		echolock.By(echolock.Query("q"), withKeyRecorder(&key), echolock.WithPerRoute()),
 	} {
 		e = echo.New()
 		e.Pre(middleware)
 		e.POST("/o/:id", ok)
-		if w := post(e, "/o/1?q=7"); w.Code != http.StatusInternalServerError {
+		if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusInternalServerError {
 			t.Errorf("a mistake of the program: %d", w.Code)
 		}
 	}
@@ -131,7 +118,7 @@ func TestPre(t *testing.T) {
 // Wildcards, hosts, and what echo answers itself.
 func TestRoutes(t *testing.T) {
 	key := ""
-	byRest := echolock.ByParam("*", noting(&key))
+	byRest := echolock.ByParam("*", withKeyRecorder(&key))
 	e := echo.New()
 	e.POST("/files/*", ok, byRest)
 	g := e.Group("/g", byRest)
@@ -154,23 +141,23 @@ func TestRoutes(t *testing.T) {
 		{http.MethodPost, "/files/", "", 400},
 	} {
 		key = ""
-		if w := do(e, q.method, q.target); w.Code != q.status || key != q.want {
+		if w := adaptertest.Send(e, q.method, q.target, ""); w.Code != q.status || key != q.want {
 			t.Errorf("%s %s: %d, key %q; want %d, %q", q.method, q.target, w.Code, key, q.status, q.want)
 		}
 	}
 
-	e.Router().Add(http.MethodPost, "/past/:id", echolock.ByParam("id", noting(&key))(ok)) // in no list of routes
-	if w := post(e, "/past/7"); w.Code != http.StatusOK || key != "id:7" {
+	e.Router().Add(http.MethodPost, "/past/:id", echolock.ByParam("id", withKeyRecorder(&key))(ok)) // in no list of routes
+	if w := adaptertest.Post(e, "/past/7", ""); w.Code != http.StatusOK || key != "id:7" {
 		t.Errorf("a route of the router: %d, key %q", w.Code, key)
 	}
 
 	e = echo.New()
-	e.Use(echolock.ByParam("id", noting(&key)))
+	e.Use(echolock.ByParam("id", withKeyRecorder(&key)))
 	e.POST("/o/:id", ok)
 	e.RouteNotFound("/*", func(c echo.Context) error { return c.NoContent(http.StatusGone) })
 	for method, status := range map[string]int{http.MethodOptions: 204, http.MethodGet: 405} {
 		key = ""
-		if w := do(e, method, "/o/1"); w.Code != status && w.Code != http.StatusGone || key != "" {
+		if w := adaptertest.Send(e, method, "/o/1", ""); w.Code != status && w.Code != http.StatusGone || key != "" {
 			t.Errorf("%s: %d, key %q", method, w.Code, key)
 		}
 	}
@@ -207,13 +194,13 @@ func TestLease(t *testing.T) {
 		}
 		return nil
 	}, echolock.ByParam("id", echolock.WithLocker(locktest.New(t)), echolock.WithCooldown(time.Minute)))
-	if w := post(e, "/o/1?panics=1"); w.Code != http.StatusTeapot {
+	if w := adaptertest.Post(e, "/o/1?panics=1", ""); w.Code != http.StatusTeapot {
 		t.Errorf("a panic: %d", w.Code)
 	}
-	if w := post(e, "/o/1"); w.Code != http.StatusOK {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusOK {
 		t.Errorf("%d", w.Code)
 	}
-	if w := post(e, "/o/1"); w.Code != http.StatusConflict {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusConflict {
 		t.Errorf("an empty 200 is a success: %d", w.Code)
 	}
 }
@@ -236,7 +223,7 @@ func TestLeaseLost(t *testing.T) {
 			}
 			return fmt.Errorf("query: %w", c.Request().Context().Err())
 		}, echolock.ByParam("id", echolock.WithLocker(locks)))
-		w := post(e, "/o/1")
+		w := adaptertest.Post(e, "/o/1", "")
 		if writes && (w.Code != http.StatusOK || w.Body.String() != "done" || errors.Is(got, core.ErrLost)) {
 			t.Errorf("a written answer: %d %s, %v", w.Code, w.Body, got)
 		}
@@ -254,7 +241,7 @@ func TestCooldown_ErrorAfterBareStatus(t *testing.T) {
 		return errors.New("failed")
 	}, echolock.ByParam("id", echolock.WithLocker(locktest.New(t)), echolock.WithCooldown(time.Minute)))
 	for range 2 {
-		if w := post(e, "/o/1"); w.Code != http.StatusOK {
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusOK {
 			t.Errorf("%d", w.Code)
 		}
 	}
@@ -270,7 +257,7 @@ func TestAbortHandlerPanicsThrough(t *testing.T) {
 				t.Errorf("panic %v", p)
 			}
 		}()
-		post(e, "/o/1")
+		adaptertest.Post(e, "/o/1", "")
 	}()
 	lease, err := locks.Acquire(context.Background(), "id:1")
 	if err != nil {
@@ -289,7 +276,7 @@ func TestByParam_PanicsWithReplay(t *testing.T) {
 }
 
 // An accepted error is rendered by the service's error handler, and replayed as it was.
-func TestReplayOfAnError(t *testing.T) {
+func TestReplay_AcceptedError(t *testing.T) {
 	runs := 0
 	e := echo.New()
 	e.HTTPErrorHandler = func(err error, c echo.Context) {
@@ -302,7 +289,7 @@ func TestReplayOfAnError(t *testing.T) {
 		echolock.By(echolock.Param("key"), echolock.WithLocker(locktest.New(t)), echolock.WithReplay(time.Hour),
 			echolock.WithSuccess(func(_ echo.Context, err error) bool { return errors.Is(err, declined) })))
 	for range 2 {
-		if w := post(e, "/o/1"); w.Code != http.StatusPaymentRequired || w.Body.String() != "<p>declined" || runs != 1 {
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusPaymentRequired || w.Body.String() != "<p>declined" || runs != 1 {
 			t.Errorf("%d %s, %d runs", w.Code, w.Body, runs)
 		}
 	}
@@ -311,11 +298,11 @@ func TestReplayOfAnError(t *testing.T) {
 // A rejection's error handler may also bypass echo's Response.
 func TestWithErrorHandler_RawWriter(t *testing.T) {
 	e := echo.New()
-	e.POST("/o/:id", ok, echolock.ByParam("id", refusing(core.ErrNotAcquired), echolock.WithErrorHandler(func(c echo.Context, _ error) error {
+	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(core.ErrNotAcquired), echolock.WithErrorHandler(func(c echo.Context, _ error) error {
 		http.Error(c.Response().Writer, "mine", http.StatusConflict)
 		return nil
 	})))
-	if w := post(e, "/o/1"); w.Code != http.StatusConflict || w.Body.String() != "mine\n" {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusConflict || w.Body.String() != "mine\n" {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -331,7 +318,7 @@ func TestLeaseLost_InnerWriterLeftInPlace(t *testing.T) {
 				return next(c)
 			}
 		})
-	if w := post(e, "/o/1"); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "interrupted") {
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "interrupted") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -344,14 +331,14 @@ func TestCooldown_FailureOnRawWriter(t *testing.T) {
 		return nil
 	}, echolock.ByParam("id", echolock.WithLocker(locktest.New(t)), echolock.WithCooldown(time.Minute)))
 	for range 2 {
-		if w := post(e, "/o/1"); w.Code != http.StatusBadGateway {
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusBadGateway {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	}
 }
 
 // A rewritten path is the same operation, or a client could pay once for each alias.
-func TestCooldownOfARewrittenPath(t *testing.T) {
+func TestCooldown_RewrittenPath(t *testing.T) {
 	e := echo.New()
 	e.Pre(func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
@@ -362,17 +349,17 @@ func TestCooldownOfARewrittenPath(t *testing.T) {
 	e.POST("/o/:id", ok, echolock.ByParam("id", echolock.WithLocker(locktest.New(t)), echolock.WithCooldown(time.Minute)))
 	mux := http.NewServeMux()
 	mux.Handle("/", e)
-	if w := post(mux, "/o/1"); w.Code != http.StatusOK {
+	if w := adaptertest.Post(mux, "/o/1", ""); w.Code != http.StatusOK {
 		t.Error(w.Code)
 	}
-	if w := post(mux, "/api/o/1"); w.Code != http.StatusConflict {
+	if w := adaptertest.Post(mux, "/api/o/1", ""); w.Code != http.StatusConflict {
 		t.Errorf("once more by another name: %d", w.Code)
 	}
 }
 
 // A client may send the pseudo-method of echo's "not found" routes. That is neither a route nor a
 // programming error.
-func TestMethodOfNoRoute(t *testing.T) {
+func TestRoutes_MethodWithoutRoute(t *testing.T) {
 	e := echo.New()
 	e.Group("/shop", echolock.ByParam("id", echolock.WithLocker(locktest.New(t)))).GET("/o/:id", ok)
 	w := httptest.NewRecorder()

@@ -40,7 +40,7 @@ var keys = adaptertest.Keys[echolock.KeyFunc]{
 
 func mount(_ *testing.T, routes ...adaptertest.Route) http.Handler {
 	e := echo.New()
-	e.Use(recovering)
+	e.Use(recoverPanics)
 	for _, r := range routes {
 		lock := echolock.By(keys.Make(r.Key), options.Make(r.Options)...)
 		handler := func(c echo.Context) error {
@@ -60,8 +60,8 @@ func mount(_ *testing.T, routes ...adaptertest.Route) http.Handler {
 	return e
 }
 
-// recovering stands for echo's own recovery.
-func recovering(next echo.HandlerFunc) echo.HandlerFunc {
+// recoverPanics stands for echo's own recovery.
+func recoverPanics(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) (err error) {
 		defer func() {
 			if recover() != nil {

@@ -13,7 +13,7 @@ import (
 )
 
 // The key is what the handler reads, in every way echo has for it.
-func TestReading(t *testing.T) { adaptertest.RunReading(t, reading) }
+func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
@@ -28,7 +28,7 @@ func way(name, with string, read func(c echo.Context) (string, error)) adapterte
 	}}
 }
 
-func plain(read func(c echo.Context) string) func(c echo.Context) (string, error) {
+func withoutError(read func(c echo.Context) string) func(c echo.Context) (string, error) {
 	return func(c echo.Context) (string, error) { return read(c), nil }
 }
 
@@ -48,12 +48,12 @@ var ways = []adaptertest.Way{
 		}
 		return c.Param("order"), nil
 	}),
-	way("QueryParam", "query", plain(func(c echo.Context) string { return c.QueryParam("order") })),
+	way("QueryParam", "query", withoutError(func(c echo.Context) string { return c.QueryParam("order") })),
 	way("QueryParamsBinder", "query", func(c echo.Context) (order string, err error) {
 		order = "default"
 		return order, echo.QueryParamsBinder(c).String("order", &order).BindError()
 	}),
-	way("FormValue", "query form", plain(func(c echo.Context) string { return c.FormValue("order") })),
+	way("FormValue", "query form", withoutError(func(c echo.Context) string { return c.FormValue("order") })),
 	way("FormParams", "query form", func(c echo.Context) (string, error) {
 		params, err := c.FormParams()
 		return params.Get("order"), err
@@ -83,5 +83,5 @@ var ways = []adaptertest.Way{
 		}
 		return cookie.Value, nil
 	}),
-	way("Header.Get", "header", plain(func(c echo.Context) string { return c.Request().Header.Get("order") })),
+	way("Header.Get", "header", withoutError(func(c echo.Context) string { return c.Request().Header.Get("order") })),
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -19,16 +18,11 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func post(handler http.Handler, target, body string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, target, strings.NewReader(body)))
-	return w
-}
-
-func refusing(err error) ginlock.Option {
-	return ginlock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }))
+func withRefusingLocker(err error) ginlock.Option {
+	return ginlock.WithLocker(adaptertest.RefusingLocker(err))
 }
 
 // Every rejection gets a response. Server errors are also in c.Errors, for a logging middleware.
@@ -53,8 +47,8 @@ func TestErrorMiddleware(t *testing.T) {
 		{core.ErrConflict, http.StatusInternalServerError, `"type"`},
 	} {
 		engine := gin.New()
-		engine.POST("/o/:id", render, ginlock.ByParam("id", refusing(q.err)), func(*gin.Context) { t.Error("the handler has run") })
-		w := post(engine, "/o/1", "")
+		engine.POST("/o/:id", render, ginlock.ByParam("id", withRefusingLocker(q.err)), func(*gin.Context) { t.Error("the handler has run") })
+		w := adaptertest.Post(engine, "/o/1", "")
 		if body := w.Body.String(); w.Code != q.status || !strings.Contains(body, q.body) || strings.Count(body, "{") != 1 {
 			t.Errorf("%v: %d %s", q.err, w.Code, body)
 		}
@@ -63,13 +57,13 @@ func TestErrorMiddleware(t *testing.T) {
 
 func TestErrorHandlerIsAborted(t *testing.T) {
 	engine := gin.New()
-	engine.POST("/o/:id", ginlock.ByParam("id", refusing(core.ErrUnavailable), ginlock.WithErrorHandler(func(c *gin.Context, err error) {
+	engine.POST("/o/:id", ginlock.ByParam("id", withRefusingLocker(core.ErrUnavailable), ginlock.WithErrorHandler(func(c *gin.Context, err error) {
 		if !c.IsAborted() || !errors.Is(err, core.ErrUnavailable) {
 			t.Errorf("aborted %v, %v", c.IsAborted(), err)
 		}
 		c.String(-1, "mine")
 	})), func(*gin.Context) { t.Error("the handler has run") })
-	if w := post(engine, "/o/1", ""); w.Code != http.StatusServiceUnavailable || w.Body.String() != "mine" {
+	if w := adaptertest.Post(engine, "/o/1", ""); w.Code != http.StatusServiceUnavailable || w.Body.String() != "mine" {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -102,7 +96,7 @@ func TestLease(t *testing.T) {
 		}
 	})
 	for _, target := range []string{"/o/1", "/o/1?panics=1"} {
-		post(engine, target, "")
+		adaptertest.Post(engine, target, "")
 		if cause := context.Cause(ended.Context()); !errors.Is(cause, core.ErrReleased) {
 			t.Errorf("%s: the lease's context ended with %v", target, cause)
 		}
@@ -127,7 +121,7 @@ func TestLeaseLost(t *testing.T) {
 				c.String(http.StatusOK, "done")
 			}
 		})
-		w := post(engine, "/o/1", "")
+		w := adaptertest.Post(engine, "/o/1", "")
 		if writes {
 			if w.Code != http.StatusOK || w.Body.String() != "done" || len(errs) != 1 {
 				t.Errorf("a written answer: %d %s, %v", w.Code, w.Body, errs)
@@ -151,8 +145,8 @@ func TestCooldown_PendingError(t *testing.T) {
 				c.Writer.WriteHeaderNow()
 			}
 		})
-		post(engine, "/o/1", "")
-		if again := post(engine, "/o/1", ""); writes != (again.Code == http.StatusConflict) {
+		adaptertest.Post(engine, "/o/1", "")
+		if again := adaptertest.Post(engine, "/o/1", ""); writes != (again.Code == http.StatusConflict) {
 			t.Errorf("written %v: the next gets %d", writes, again.Code)
 		}
 	}
@@ -168,7 +162,7 @@ func TestAbortHandlerPanicsThrough(t *testing.T) {
 				t.Errorf("panic %v", p)
 			}
 		}()
-		post(engine, "/o/1", "")
+		adaptertest.Post(engine, "/o/1", "")
 	}()
 	lease, err := locks.Acquire(context.Background(), "id:1")
 	if err != nil {
@@ -200,7 +194,7 @@ func TestBodyBytesKey(t *testing.T) {
 				t.Errorf("ShouldBindJSON: %+v, %v; key %q", second, err, lease.Key())
 			}
 		})
-		if w := post(engine, "/o", body); w.Code != http.StatusOK {
+		if w := adaptertest.Post(engine, "/o", body); w.Code != http.StatusOK {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	}
@@ -219,7 +213,7 @@ func TestBody_Replaced(t *testing.T) {
 			t.Errorf("%+v, %v", got, err)
 		}
 	})
-	if w := post(engine, "/o/1", `{"id":7,"role":"admin"}`); w.Code != http.StatusOK {
+	if w := adaptertest.Post(engine, "/o/1", `{"id":7,"role":"admin"}`); w.Code != http.StatusOK {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -240,7 +234,7 @@ func TestBody_CacheReplaced(t *testing.T) {
 			t.Errorf("the handler reads %+v, %v, under the key %q", got, err, lease.Key())
 		}
 	})
-	if w := post(engine, "/o/1", `{"id":7}`); w.Code != http.StatusOK {
+	if w := adaptertest.Post(engine, "/o/1", `{"id":7}`); w.Code != http.StatusOK {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -252,12 +246,12 @@ func TestCachedBodyIsCapped(t *testing.T) {
 		c.Set(gin.BodyBytesKey, data)
 	})
 	engine.POST("/o", ginlock.By(ginlock.JSON("id"), ginlock.WithLocker(locktest.New(t)), ginlock.WithMaxBody(5)), func(*gin.Context) {})
-	if w := post(engine, "/o", `{"id":1}`); w.Code != http.StatusRequestEntityTooLarge {
+	if w := adaptertest.Post(engine, "/o", `{"id":1}`); w.Code != http.StatusRequestEntityTooLarge {
 		t.Errorf("%d", w.Code)
 	}
 }
 
-func TestPatternsOfGin(t *testing.T) {
+func TestParam_RoutePatterns(t *testing.T) {
 	for _, q := range []struct{ route, name, target, want string }{
 		{"/files/*path", "path", "/files/a/b%2525%62", "path:/a/b%25b"},
 		{"/files/*path", "path", "/files/a%2Bb/c%20d%62", "path:/a+b/c db"},
@@ -281,13 +275,13 @@ func TestPatternsOfGin(t *testing.T) {
 			set(engine)
 			engine.POST(q.route, ginlock.ByParam(q.name, ginlock.WithLocker(core.LockerFunc(
 				func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) { key = k; return nil, nil }))), func(*gin.Context) {})
-			if post(engine, q.target, ""); key != q.want {
+			if adaptertest.Post(engine, q.target, ""); key != q.want {
 				t.Errorf("%s on %s: %q, want %q", q.target, q.route, key, q.want)
 			}
 			if !engine.RemoveExtraSlash {
 				continue
 			}
-			if post(engine, strings.Replace(q.target, "/", "//", 1), ""); key != q.want {
+			if adaptertest.Post(engine, strings.Replace(q.target, "/", "//", 1), ""); key != q.want {
 				t.Errorf("//%s on %s: %q, want %q", q.target, q.route, key, q.want)
 			}
 		}
@@ -335,7 +329,7 @@ func TestByParam_PanicsWithReplay(t *testing.T) {
 
 // The fingerprint covers a body that gin has cached. A response that an outer error middleware
 // completes cannot be replayed.
-func TestReplayOnGin(t *testing.T) {
+func TestReplay_GinResponses(t *testing.T) {
 	engine := gin.New()
 	engine.Use(func(c *gin.Context) {
 		var order map[string]any
@@ -359,26 +353,26 @@ func TestReplayOnGin(t *testing.T) {
 		{`{"order":1}`, http.StatusConflict, "#hdr-Completed"},
 		{`{"order":2}`, http.StatusUnprocessableEntity, "#hdr-Mismatch"},
 	} {
-		if w := post(engine, "/o/1", q.body); w.Code != q.status || !strings.Contains(w.Body.String(), q.want) {
+		if w := adaptertest.Post(engine, "/o/1", q.body); w.Code != q.status || !strings.Contains(w.Body.String(), q.want) {
 			t.Errorf("%s: %d %s; want %d, %s", q.body, w.Code, w.Body, q.status, q.want)
 		}
 	}
 }
 
-// holdingBack is the writer of a middleware that buffers a response, for example to compute an
+// bufferingWriter is the writer of a middleware that buffers a response, for example to compute an
 // ETag.
-type holdingBack struct {
+type bufferingWriter struct {
 	gin.ResponseWriter
 	body bytes.Buffer
 }
 
-func (h *holdingBack) Write(b []byte) (int, error)       { return h.body.Write(b) }
-func (h *holdingBack) WriteString(s string) (int, error) { return h.body.WriteString(s) }
+func (h *bufferingWriter) Write(b []byte) (int, error)       { return h.body.Write(b) }
+func (h *bufferingWriter) WriteString(s string) (int, error) { return h.body.WriteString(s) }
 
 func TestHeader_BufferingWriter(t *testing.T) {
 	engine := gin.New()
 	engine.Use(func(c *gin.Context) {
-		held := &holdingBack{ResponseWriter: c.Writer}
+		held := &bufferingWriter{ResponseWriter: c.Writer}
 		c.Writer = held
 		c.Next()
 		c.Writer = held.ResponseWriter
@@ -388,7 +382,7 @@ func TestHeader_BufferingWriter(t *testing.T) {
 	engine.POST("/o/:key", ginlock.By(ginlock.Param("key"), ginlock.WithLocker(locktest.New(t)), ginlock.WithReplay(time.Hour)),
 		func(c *gin.Context) { c.String(http.StatusCreated, "x") })
 	for _, answer := range []string{"the first", "the same again"} {
-		w := post(engine, "/o/1", "")
+		w := adaptertest.Post(engine, "/o/1", "")
 		if tag := w.Result().Header.Get("ETag"); w.Code != http.StatusCreated || tag != `"x"` || w.Body.String() != "x" {
 			t.Errorf("%s: %d %s, ETag %s", answer, w.Code, w.Body, tag)
 		}
@@ -400,14 +394,14 @@ func TestHeader_BufferingWriter(t *testing.T) {
 func TestLeaseLost_InnerWriterLeftInPlace(t *testing.T) {
 	engine := gin.New()
 	engine.POST("/o/:key", ginlock.By(ginlock.Param("key"), ginlock.WithLocker(locktest.New(t))), func(c *gin.Context) {
-		held := &holdingBack{ResponseWriter: c.Writer}
+		held := &bufferingWriter{ResponseWriter: c.Writer}
 		c.Writer = held
 		c.Next()
 		if held.body.Len() > 0 {
 			_, _ = held.ResponseWriter.Write(held.body.Bytes())
 		}
 	}, func(c *gin.Context) { _ = c.Error(core.ErrLost) })
-	if w := post(engine, "/o/1", ""); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "interrupted") {
+	if w := adaptertest.Post(engine, "/o/1", ""); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "interrupted") {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
@@ -421,7 +415,7 @@ func TestReplay_HandleContext(t *testing.T) {
 		engine.HandleContext(c)
 	})
 	for _, status := range []int{http.StatusCreated, http.StatusConflict} {
-		if w := post(engine, "/old/1", ""); w.Code != status || w.Body.Len() == 0 {
+		if w := adaptertest.Post(engine, "/old/1", ""); w.Code != status || w.Body.Len() == 0 {
 			t.Errorf("%d %s, want %d", w.Code, w.Body, status)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // The key is what the handler reads, in every way gin has for it.
-func TestReading(t *testing.T) { adaptertest.RunReading(t, reading) }
+func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
@@ -31,7 +31,7 @@ func way(name, with string, read func(c *gin.Context) (string, error)) adapterte
 	}}
 }
 
-func plain(read func(c *gin.Context) string) func(c *gin.Context) (string, error) {
+func withoutError(read func(c *gin.Context) string) func(c *gin.Context) (string, error) {
 	return func(c *gin.Context) (string, error) { return read(c), nil }
 }
 
@@ -61,14 +61,14 @@ var (
 )
 
 var ways = []adaptertest.Way{
-	way("Param", "param", plain(func(c *gin.Context) string { return c.Param("order") })),
+	way("Param", "param", withoutError(func(c *gin.Context) string { return c.Param("order") })),
 	way("ShouldBindUri", "param", bind((*gin.Context).ShouldBindUri, ofTagged)),
-	way("Query", "query", plain(func(c *gin.Context) string { return c.Query("order") })),
-	way("DefaultQuery", "query", plain(func(c *gin.Context) string { return c.DefaultQuery("order", "default") })),
+	way("Query", "query", withoutError(func(c *gin.Context) string { return c.Query("order") })),
+	way("DefaultQuery", "query", withoutError(func(c *gin.Context) string { return c.DefaultQuery("order", "default") })),
 	way("ShouldBindQuery", "query", bind((*gin.Context).ShouldBindQuery, ofTagged)),
-	way("PostForm", "form", plain(func(c *gin.Context) string { return c.PostForm("order") })),
-	way("DefaultPostForm", "form", plain(func(c *gin.Context) string { return c.DefaultPostForm("order", "default") })),
-	way("Request.FormValue", "query form", plain(func(c *gin.Context) string { return c.Request.FormValue("order") })),
+	way("PostForm", "form", withoutError(func(c *gin.Context) string { return c.PostForm("order") })),
+	way("DefaultPostForm", "form", withoutError(func(c *gin.Context) string { return c.DefaultPostForm("order", "default") })),
+	way("Request.FormValue", "query form", withoutError(func(c *gin.Context) string { return c.Request.FormValue("order") })),
 	way("ShouldBind", "query form json", bind((*gin.Context).ShouldBind, ofTagged)),
 	way("ShouldBind without tags", "query form json", bind((*gin.Context).ShouldBind, ofUntagged)),
 	way("ShouldBind of a number", "query form json", func(c *gin.Context) (string, error) {
@@ -90,6 +90,6 @@ var ways = []adaptertest.Way{
 		return fmt.Sprint(v.Order), err
 	}),
 	way("Cookie", "cookie", func(c *gin.Context) (string, error) { return c.Cookie("order") }),
-	way("GetHeader", "header", plain(func(c *gin.Context) string { return c.GetHeader("order") })),
+	way("GetHeader", "header", withoutError(func(c *gin.Context) string { return c.GetHeader("order") })),
 	way("ShouldBindHeader", "header", bind((*gin.Context).ShouldBindHeader, ofTagged)),
 }

@@ -17,24 +17,15 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// noting returns a Locker that records the last key.
-func noting(key *string) httplock.Option {
-	return httplock.WithLocker(core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {
-		*key = k
-		return nil, nil
-	}))
+func withKeyRecorder(key *string) httplock.Option {
+	return httplock.WithLocker(adaptertest.RecordingLocker(key))
 }
 
-func refusing(err error) httplock.Option {
-	return httplock.WithLocker(core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err }))
-}
-
-func post(handler http.Handler, target string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, target, nil))
-	return w
+func withRefusingLocker(err error) httplock.Option {
+	return httplock.WithLocker(adaptertest.RefusingLocker(err))
 }
 
 var ok = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
@@ -45,16 +36,16 @@ func TestByParam_OutsideRouter(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.Handle("POST /o/{id}", ok)
 	for _, middleware := range []func(http.Handler) http.Handler{
-		httplock.ByParam("id", noting(&key)),
-		httplock.By(httplock.Query("q"), httplock.WithPerRoute(), noting(&key)),
+		httplock.ByParam("id", withKeyRecorder(&key)),
+		httplock.By(httplock.Query("q"), httplock.WithPerRoute(), withKeyRecorder(&key)),
 	} {
-		if w := post(middleware(mux), "/o/1?q=7"); w.Code != http.StatusInternalServerError || key != "" {
+		if w := adaptertest.Post(middleware(mux), "/o/1?q=7", ""); w.Code != http.StatusInternalServerError || key != "" {
 			t.Errorf("%d, key %q", w.Code, key)
 		}
 	}
 	// There the client's path stands for the operation, and so in the key.
-	remembering := httplock.By(httplock.Query("q"), httplock.WithCooldown(time.Minute), noting(&key))(mux)
-	if w := post(remembering, "/"+strings.Repeat("x", 900_000)+"?q=7"); w.Code != http.StatusBadRequest || key != "" {
+	remembering := httplock.By(httplock.Query("q"), httplock.WithCooldown(time.Minute), withKeyRecorder(&key))(mux)
+	if w := adaptertest.Post(remembering, "/"+strings.Repeat("x", 900_000)+"?q=7", ""); w.Code != http.StatusBadRequest || key != "" {
 		t.Errorf("a path of 900 KB: %d, a key of %d bytes", w.Code, len(key))
 	}
 	var pattern string
@@ -62,12 +53,12 @@ func TestByParam_OutsideRouter(t *testing.T) {
 		httplock.By(httplock.Query("q"), httplock.WithLocker(locktest.New(t)))(mux).ServeHTTP(w, r)
 		pattern = r.Pattern
 	}
-	if w := post(http.HandlerFunc(outer), "/o/1?q=7"); w.Code != http.StatusOK || pattern != "POST /o/{id}" {
+	if w := adaptertest.Post(http.HandlerFunc(outer), "/o/1?q=7", ""); w.Code != http.StatusOK || pattern != "POST /o/{id}" {
 		t.Errorf("%d, the outer request has the pattern %q", w.Code, pattern)
 	}
 }
 
-func TestPatternsOfServeMux(t *testing.T) {
+func TestParam_ServeMuxPatterns(t *testing.T) {
 	for _, q := range []struct {
 		pattern, name, target, want string
 		status                      int
@@ -80,8 +71,8 @@ func TestPatternsOfServeMux(t *testing.T) {
 	} {
 		key := ""
 		mux := http.NewServeMux()
-		mux.Handle(q.pattern, httplock.ByParam(q.name, noting(&key))(ok))
-		if w := post(mux, q.target); w.Code != q.status || key != q.want {
+		mux.Handle(q.pattern, httplock.ByParam(q.name, withKeyRecorder(&key))(ok))
+		if w := adaptertest.Post(mux, q.target, ""); w.Code != q.status || key != q.want {
 			t.Errorf("%s at %s: %d, key %q; want %d, %q", q.target, q.pattern, w.Code, key, q.status, q.want)
 		}
 	}
@@ -100,7 +91,7 @@ func TestPerRouteKey(t *testing.T) {
 		for _, method := range q.methods {
 			key := ""
 			mux := http.NewServeMux()
-			mux.Handle(q.pattern, httplock.ByParam("id", httplock.WithPerRoute(), noting(&key))(ok))
+			mux.Handle(q.pattern, httplock.ByParam("id", httplock.WithPerRoute(), withKeyRecorder(&key))(ok))
 			mux.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(method, "/o/1/pay", nil))
 			if key != q.want {
 				t.Errorf("%s at %q: %q, want %q", method, q.pattern, key, q.want)
@@ -111,7 +102,7 @@ func TestPerRouteKey(t *testing.T) {
 
 func TestClientGone(t *testing.T) {
 	mux := http.NewServeMux()
-	mux.Handle("/o/{id}", httplock.ByParam("id", refusing(context.Canceled))(ok))
+	mux.Handle("/o/{id}", httplock.ByParam("id", withRefusingLocker(context.Canceled))(ok))
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	w := httptest.NewRecorder()
@@ -163,7 +154,7 @@ func TestAbortHandlerPanicsThrough(t *testing.T) {
 				t.Errorf("panic %v", p)
 			}
 		}()
-		post(mux, "/o/1")
+		adaptertest.Post(mux, "/o/1", "")
 	}()
 	lease, err := locks.Acquire(context.Background(), "id:1")
 	if err != nil {
@@ -227,7 +218,7 @@ func TestWithMaxReplay_Zero(t *testing.T) {
 	mux.Handle("POST /o/{key}", httplock.By(httplock.Param("key"), httplock.WithLocker(locks), httplock.WithReplay(time.Hour), httplock.WithMaxReplay(0))(
 		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { runs++; w.Header().Set("Location", "/secret") })))
 	for _, status := range []int{http.StatusOK, http.StatusConflict} {
-		if w := post(mux, "/o/1"); w.Code != status || runs != 1 {
+		if w := adaptertest.Post(mux, "/o/1", ""); w.Code != status || runs != 1 {
 			t.Errorf("%d after %d runs, want %d", w.Code, runs, status)
 		}
 	}
@@ -242,13 +233,13 @@ type wrapped struct{ http.ResponseWriter }
 
 func (w wrapped) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// hungUp is a connection whose client has left, so that Flush fails.
-type hungUp struct{ http.ResponseWriter }
+// disconnectedWriter is a connection whose client has left, so that Flush fails.
+type disconnectedWriter struct{ http.ResponseWriter }
 
-func (hungUp) FlushError() error { return errors.New("broken pipe") }
+func (disconnectedWriter) FlushError() error { return errors.New("broken pipe") }
 
 // The whole response is stored after a disconnect, also behind a wrapped writer.
-func TestClientHangsUpBehindAWrappedWriter(t *testing.T) {
+func TestDisconnect_WrappedWriter(t *testing.T) {
 	handler := httplock.By(httplock.Query("k"), httplock.WithLocker(locktest.New(t)), httplock.WithReplay(time.Minute))(
 		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			for _, row := range []string{"one, ", "two, ", "three"} {
@@ -258,14 +249,14 @@ func TestClientHangsUpBehindAWrappedWriter(t *testing.T) {
 				}
 			}
 		}))
-	handler.ServeHTTP(wrapped{hungUp{httptest.NewRecorder()}}, httptest.NewRequest(http.MethodPost, "/?k=1", nil))
-	if again := post(handler, "/?k=1"); again.Body.String() != "one, two, three" {
+	handler.ServeHTTP(wrapped{disconnectedWriter{httptest.NewRecorder()}}, httptest.NewRequest(http.MethodPost, "/?k=1", nil))
+	if again := adaptertest.Post(handler, "/?k=1", ""); again.Body.String() != "one, two, three" {
 		t.Errorf("a repetition gets %q", again.Body)
 	}
 }
 
 // In http.ServeMux a trailing slash matches a subtree.
-func TestCooldownAroundAServeMux(t *testing.T) {
+func TestCooldown_AroundServeMux(t *testing.T) {
 	orders, mux := http.NewServeMux(), http.NewServeMux()
 	orders.Handle("POST /orders/pay", ok)
 	orders.Handle("POST /orders/cancel", ok)
@@ -275,7 +266,7 @@ func TestCooldownAroundAServeMux(t *testing.T) {
 		operation string
 		status    int
 	}{{"pay", 200}, {"cancel", 200}, {"pay", 409}} {
-		if w := post(mux, "/orders/"+c.operation+"?order=42"); w.Code != c.status {
+		if w := adaptertest.Post(mux, "/orders/"+c.operation+"?order=42", ""); w.Code != c.status {
 			t.Errorf("%s: %d, want %d", c.operation, w.Code, c.status)
 		}
 	}
@@ -321,14 +312,14 @@ func TestBody_RestoredBetweenLocks(t *testing.T) {
 	}
 }
 
-// buffering is a middleware's writer that sends everything at the end, as one that makes an ETag does.
-type buffering struct {
+// bufferingWriter is a middleware's writer that sends everything at the end, as one that makes an ETag does.
+type bufferingWriter struct {
 	http.ResponseWriter
 	body strings.Builder
 }
 
-func (b *buffering) Write(text []byte) (int, error) { return b.body.Write(text) }
-func (b *buffering) Unwrap() http.ResponseWriter    { return b.ResponseWriter }
+func (b *bufferingWriter) Write(text []byte) (int, error) { return b.body.Write(text) }
+func (b *bufferingWriter) Unwrap() http.ResponseWriter    { return b.ResponseWriter }
 
 func TestFlush_BufferingWriter(t *testing.T) {
 	w := httptest.NewRecorder()
@@ -338,7 +329,7 @@ func TestFlush_BufferingWriter(t *testing.T) {
 		}
 	})
 	r := httptest.NewRequest("POST", "/?order=42", nil)
-	httplock.By(httplock.Query("order"), httplock.WithLocker(locktest.New(t)))(handler).ServeHTTP(&buffering{ResponseWriter: w}, r)
+	httplock.By(httplock.Query("order"), httplock.WithLocker(locktest.New(t)))(handler).ServeHTTP(&bufferingWriter{ResponseWriter: w}, r)
 }
 
 // A proxy may respond while it is still reading from a silent client. The server waits for that

@@ -13,9 +13,9 @@ import (
 func TestMain(m *testing.M) { leakcheck.Main(m) }
 
 var adapter = adaptertest.HTTP{
-	Mount:  mountServeMux,
-	Levels: []adaptertest.Level{adaptertest.AtRoute},
-	Mute:   true,
+	Mount:           mountServeMux,
+	Levels:          []adaptertest.Level{adaptertest.AtRoute},
+	NoHandlerErrors: true,
 }
 
 func TestRequests(t *testing.T) { adaptertest.RunHTTP(t, adapter) }
@@ -28,53 +28,19 @@ func TestPaths(t *testing.T) { adaptertest.RunPaths(t, adapter) }
 
 func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, adapter) }
 
-var keys = adaptertest.Keys[httplock.KeyFunc]{
-	Param: httplock.Param, Query: httplock.Query, Header: httplock.Header, Cookie: httplock.Cookie,
-	Form: httplock.Form, JSON: httplock.JSON, BodyHash: httplock.BodyHash, Named: httplock.Named, Join: httplock.Join,
-	Int: httplock.Int, UUID: httplock.UUID, JSONHash: httplock.JSONHash,
-	Custom: func(key func(*http.Request) (string, error)) httplock.KeyFunc { return key },
-}
+var keys, options = adaptertest.NetHTTPKeys(httplock.Param), adaptertest.NetHTTPOptions
 
 func mountServeMux(_ *testing.T, routes ...adaptertest.Route) http.Handler {
 	mux := http.NewServeMux()
 	for _, r := range routes {
-		pattern := r.Method + " " + braces(r.Path)
-		mux.Handle(pattern, httplock.By(keys.Make(r.Key), options.Make(r.Options)...)(handlerOf(r)))
+		pattern := r.Method + " " + serveMuxPattern(r.Path)
+		mux.Handle(pattern, httplock.By(keys.Make(r.Key), options.Make(r.Options)...)(r))
 	}
-	return recovering(mux)
+	return adaptertest.RecoverPanics(mux)
 }
 
-var options = adaptertest.OptionSet[httplock.Option]{
-	Locker: httplock.WithLocker, Acquire: httplock.WithAcquire, Cooldown: httplock.WithCooldown, RetryAfter: httplock.WithRetryAfter,
-	Replay: httplock.WithReplay, MaxReplay: httplock.WithMaxReplay, Detached: httplock.WithDetached,
-	PerRoute: httplock.WithPerRoute, MaxBody: httplock.WithMaxBody, AllowDegraded: httplock.WithAllowDegraded,
-	Skipper: httplock.WithSkipper, ErrorHandler: httplock.WithErrorHandler,
-	Success: func(ok func(int) bool) httplock.Option {
-		return httplock.WithSuccess(func(_ *http.Request, status int) bool { return ok(status) })
-	},
-}
-
-func handlerOf(r adaptertest.Route) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		if err := r.Handler(w, req); err != nil && req.Context().Err() == nil {
-			w.WriteHeader(http.StatusInternalServerError)
-		}
-	})
-}
-
-func recovering(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer func() {
-			if recover() != nil {
-				w.WriteHeader(http.StatusInternalServerError)
-			}
-		}()
-		next.ServeHTTP(w, r)
-	})
-}
-
-// braces turns :name into {name}, and *name into {name...}.
-func braces(path string) string {
+// serveMuxPattern turns :name into {name}, and *name into {name...}.
+func serveMuxPattern(path string) string {
 	segments := strings.Split(path, "/")
 	for i, s := range segments {
 		if strings.HasPrefix(s, ":") {

@@ -11,7 +11,7 @@ import (
 )
 
 // The key is what the handler reads, in every way net/http has for it.
-func TestReading(t *testing.T) { adaptertest.RunReading(t, reading) }
+func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 

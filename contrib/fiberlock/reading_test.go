@@ -14,7 +14,7 @@ import (
 )
 
 // The key is what the handler reads, in every way that fiber has for it.
-func TestReading(t *testing.T) { adaptertest.RunReading(t, adapter(fiber.Config{})) }
+func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, adapter(fiber.Config{})) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, adapter(fiber.Config{})) }
 

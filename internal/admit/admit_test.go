@@ -41,7 +41,7 @@ func TestRequire(t *testing.T) {
 }
 
 // leave ends an admission whose handler produced response.
-func leave(a *Admission, success bool, response []byte) {
+func concludeAndRelease(a *Admission, success bool, response []byte) {
 	a.Conclude(Report{Reply: OKReply, Accepted: success, Encode: func() []byte { return response }})
 	a.Release()
 }
@@ -144,7 +144,7 @@ func TestRelease(t *testing.T) {
 			if c.dead {
 				cancel()
 			}
-			leave(admission, c.success, nil)
+			concludeAndRelease(admission, c.success, nil)
 			admission, v = g.Enter(ctx, pay)
 			if c.want == 0 && v != nil || c.want != 0 && (v == nil || v.Reason != c.want) {
 				t.Errorf("the next: %+v, want %v", v, c.want)
@@ -163,7 +163,7 @@ func TestRelease_ResponseTooLarge(t *testing.T) {
 	if v != nil {
 		t.Fatal(v)
 	}
-	leave(admission, true, make([]byte, core.MaxResult+1))
+	concludeAndRelease(admission, true, make([]byte, core.MaxResult+1))
 	if _, v = g.Enter(context.Background(), Request{Key: "submission"}); v == nil || v.Reason != Completed {
 		t.Errorf("the next: %+v, want %v", v, Completed)
 	}
@@ -183,7 +183,7 @@ func TestCooldown_NeverOnResource(t *testing.T) {
 		if v != nil {
 			t.Fatalf("%s: %+v", operation, v)
 		}
-		leave(admission, true, nil)
+		concludeAndRelease(admission, true, nil)
 	}
 }
 
@@ -248,7 +248,7 @@ func TestEnter_OptionsAreNotShared(t *testing.T) {
 	if v != nil {
 		t.Fatal(v)
 	}
-	leave(admission, true, nil) // no lock was needed
+	concludeAndRelease(admission, true, nil) // no lock was needed
 }
 
 // slowClock is a context that ends a moment after its deadline, as any does.

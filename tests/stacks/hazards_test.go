@@ -6,7 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"testing"
 	"time"
 
@@ -21,13 +20,8 @@ import (
 	"github.com/latchkit/latchkit/echolock"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func post(handler http.Handler, target, body string) *httptest.ResponseRecorder {
-	w := httptest.NewRecorder()
-	handler.ServeHTTP(w, httptest.NewRequest(http.MethodPost, target, strings.NewReader(body)))
-	return w
-}
 
 // echo's Timeout returns while the lock is still at work, and echo gives the context to another user.
 func TestEchoTimeout_RecycledContextIsNotTouched(t *testing.T) {
@@ -127,8 +121,8 @@ func TestGin_TimeoutBeforeTheHandlerStarts(t *testing.T) {
 		}, ginlock.ByParam("order", ginlock.WithLocker(locktest.New(t)), ginlock.WithCooldown(time.Hour)),
 			func(*gin.Context) { runs++ }, c.respond)
 
-		post(engine, "/pay/1", "")
-		post(engine, "/pay/1", "")
+		adaptertest.Post(engine, "/pay/1", "")
+		adaptertest.Post(engine, "/pay/1", "")
 		if runs != c.wantRuns {
 			t.Errorf("%s: the handler ran %d times, want %d", name, runs, c.wantRuns)
 		}
@@ -153,7 +147,7 @@ func TestEchoInsideTimeoutHandler_WithSuccessStillApplies(t *testing.T) {
 	}), longTimeout, "").ServeHTTP(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay/1", nil))
 	await(t, finished, "the handler")
 
-	if w := post(e, "/pay/1", ""); w.Header().Get("Idempotency-Replayed") != "true" || w.Body.String() != "declined" {
+	if w := adaptertest.Post(e, "/pay/1", ""); w.Header().Get("Idempotency-Replayed") != "true" || w.Body.String() != "declined" {
 		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
 	}
 }
@@ -166,7 +160,7 @@ func TestGin_BodyConsumedByOuterMiddleware(t *testing.T) {
 		func(c *gin.Context) { c.String(http.StatusCreated, "paid") })
 
 	for _, body := range []string{`{"amount":5}`, `{"amount":5000}`} {
-		if w := post(engine, "/pay/1", body); w.Code != http.StatusInternalServerError {
+		if w := adaptertest.Post(engine, "/pay/1", body); w.Code != http.StatusInternalServerError {
 			t.Errorf("%s: %d %s, want 500", body, w.Code, w.Body)
 		}
 	}
@@ -182,7 +176,7 @@ func TestEcho5_ProblemDetailsHandlerKeepsOurTypes(t *testing.T) {
 		locker := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, held })
 		e.POST("/pay/:order", func(*echo5.Context) error { return nil }, echo5lock.ByParam("order", echo5lock.WithLocker(locker)))
 
-		w := post(e, "/pay/1", "")
+		w := adaptertest.Post(e, "/pay/1", "")
 		var got echo5.ProblemError
 		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil {
 			t.Fatal(err)
@@ -203,8 +197,8 @@ func TestWithSuccess_RestoresThe2xxRule(t *testing.T) {
 		http.Redirect(w, r, "/form?error=1", http.StatusSeeOther)
 	}))
 
-	post(handler, "/form?key=1", "")
-	if w := post(handler, "/form?key=1", ""); w.Code != http.StatusSeeOther || runs != 2 {
+	adaptertest.Post(handler, "/form?key=1", "")
+	if w := adaptertest.Post(handler, "/form?key=1", ""); w.Code != http.StatusSeeOther || runs != 2 {
 		t.Errorf("%d after %d runs", w.Code, runs)
 	}
 }

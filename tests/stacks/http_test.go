@@ -9,6 +9,7 @@ import (
 	"github.com/go-chi/chi/v5/middleware"
 
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
 var httpFramework = framework{name: "http", stacks: []stack{
@@ -34,17 +35,6 @@ func chiTimeout(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { middleware.Timeout(timeoutOf(r))(next).ServeHTTP(w, r) })
 }
 
-func recoverHTTP(next http.Handler) http.Handler {
-	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer func() {
-			if recover() != nil {
-				w.WriteHeader(http.StatusInternalServerError)
-			}
-		}()
-		next.ServeHTTP(w, r)
-	})
-}
-
 func startHTTP(middlewares ...func(http.Handler) http.Handler) func(*testing.T, *service) string {
 	return func(t *testing.T, s *service) string {
 		handle := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -63,6 +53,6 @@ func startHTTP(middlewares ...func(http.Handler) http.Handler) func(*testing.T, 
 		for _, wrap := range slices.Backward(middlewares) {
 			handler = wrap(handler)
 		}
-		return s.serve(t, recoverHTTP(handler))
+		return s.serve(t, adaptertest.RecoverPanics(handler))
 	}
 }

@@ -133,7 +133,7 @@ func TestPrefetch(t *testing.T) {
 		"over HTTP/2":            {strings.NewReader("abc"), 3, func(r *http.Request) { r.ProtoMajor = 2 }, false, "abc", nil},
 		"with Expect":            {strings.NewReader("abc"), 3, func(r *http.Request) { r.Header.Set("Expect", "100-continue") }, false, "abc", nil},
 	} {
-		body := &counted{Reader: c.body}
+		body := &countingBody{Reader: c.body}
 		r := httptest.NewRequest(http.MethodPost, "/", body)
 		r.ContentLength = c.length
 		if c.change != nil {
@@ -160,19 +160,19 @@ func TestPrefetch(t *testing.T) {
 	}
 }
 
-// counted counts what is read.
-type counted struct {
+// countingBody counts what is read.
+type countingBody struct {
 	io.Reader
 	n, closed int
 }
 
-func (c *counted) Read(b []byte) (int, error) {
+func (c *countingBody) Read(b []byte) (int, error) {
 	n, err := c.Reader.Read(b)
 	c.n += n
 	return n, err
 }
 
-func (c *counted) Close() error {
+func (c *countingBody) Close() error {
 	c.closed++
 	return nil
 }

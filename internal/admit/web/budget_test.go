@@ -14,8 +14,8 @@ import (
 
 var upload = make([]byte, 1<<20)
 
-func uploadRequest(size int) (*http.Request, *counted) {
-	body := &counted{Reader: bytes.NewReader(upload[:size])}
+func uploadRequest(size int) (*http.Request, *countingBody) {
+	body := &countingBody{Reader: bytes.NewReader(upload[:size])}
 	r := httptest.NewRequest(http.MethodPost, "/", body)
 	r.ContentLength = int64(size)
 	return r, body

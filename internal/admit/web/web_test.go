@@ -29,19 +29,19 @@ func TestCopyBack(t *testing.T) {
 	}
 }
 
-// everything is a writer with all optional interfaces.
-type everything struct{ *httptest.ResponseRecorder }
+// fullWriter is a writer with all optional interfaces.
+type fullWriter struct{ *httptest.ResponseRecorder }
 
-func (everything) Hijack() (net.Conn, *bufio.ReadWriter, error) { return nil, nil, nil }
-func (everything) Push(string, *http.PushOptions) error         { return nil }
+func (fullWriter) Hijack() (net.Conn, *bufio.ReadWriter, error) { return nil, nil, nil }
+func (fullWriter) Push(string, *http.PushOptions) error         { return nil }
 
-func (e everything) ReadFrom(r io.Reader) (int64, error) {
+func (e fullWriter) ReadFrom(r io.Reader) (int64, error) {
 	e.Header().Set("Read-From", "yes")
 	return io.Copy(e.ResponseRecorder, r)
 }
 
 // read returns what came by ReadFrom.
-func (e everything) read() string {
+func (e fullWriter) read() string {
 	if e.Header().Get("Read-From") == "" {
 		return ""
 	}
@@ -49,7 +49,7 @@ func (e everything) read() string {
 }
 
 func TestWatch_OptionalInterfaces(t *testing.T) {
-	all := everything{httptest.NewRecorder()}
+	all := fullWriter{httptest.NewRecorder()}
 	plain := struct{ http.ResponseWriter }{all}
 	for _, c := range []struct {
 		w                http.ResponseWriter
@@ -118,7 +118,7 @@ func TestRecorder(t *testing.T) {
 
 // A hijack further down, which http.ResponseController finds, must not go unnoticed.
 func TestWatch_WrappedHijacker(t *testing.T) {
-	o := Watch(unwrapping{everything{httptest.NewRecorder()}})
+	o := Watch(unwrappingWriter{fullWriter{httptest.NewRecorder()}})
 	w := o.Writer()
 	if _, _, err := http.NewResponseController(w).Hijack(); err != nil || !o.hijacked {
 		t.Errorf("%v, hijacked %v", err, o.hijacked)
@@ -129,9 +129,9 @@ func TestWatch_WrappedHijacker(t *testing.T) {
 	}
 }
 
-type unwrapping struct{ inner http.ResponseWriter }
+type unwrappingWriter struct{ inner http.ResponseWriter }
 
-func (u unwrapping) Header() http.Header         { return u.inner.Header() }
-func (u unwrapping) Write(b []byte) (int, error) { return u.inner.Write(b) }
-func (u unwrapping) WriteHeader(s int)           { u.inner.WriteHeader(s) }
-func (u unwrapping) Unwrap() http.ResponseWriter { return u.inner }
+func (u unwrappingWriter) Header() http.Header         { return u.inner.Header() }
+func (u unwrappingWriter) Write(b []byte) (int, error) { return u.inner.Write(b) }
+func (u unwrappingWriter) WriteHeader(s int)           { u.inner.WriteHeader(s) }
+func (u unwrappingWriter) Unwrap() http.ResponseWriter { return u.inner }

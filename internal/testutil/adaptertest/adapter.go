@@ -22,9 +22,9 @@ type Adapter struct {
 	Lose func(ctx context.Context, locks *core.Locks, key string) error
 	// Streams is set if responses cannot be replayed.
 	Streams bool
-	// Mute is set if handlers cannot return an error. They react to the end of their context by writing
+	// NoHandlerErrors is set if handlers cannot return an error. They react to the end of their context by writing
 	// nothing.
-	Mute bool
+	NoHandlerErrors bool
 }
 
 func (a Adapter) lose(ctx context.Context, locks *core.Locks, key string) error {

@@ -22,22 +22,22 @@ func Run(t *testing.T, a Adapter) {
 		name string
 		run  func(*testing.T, Adapter)
 	}{
-		{"one of fifty runs", oneOfFifty},
-		{"two orders side by side", sideBySide},
-		{"a panic frees the key", panicFrees},
-		{"a client that hangs up does not free the key", hangUp},
-		{"retry advice", advice},
+		{"one of fifty runs", oneOfFiftyRuns},
+		{"two orders side by side", differentKeysRunConcurrently},
+		{"a panic frees the key", panicFreesKey},
+		{"a client that hangs up does not free the key", disconnectKeepsKey},
+		{"retry advice", retryAdvice},
 		{"cooldown after success only", cooldown},
 		{"backend down is not busy", backendDown},
 		{"other errors of the lock", lockErrors},
-		{"a client that disconnects leaves the queue", leavesQueue},
+		{"a client that disconnects leaves the queue", disconnectLeavesQueue},
 		{"the server's deadline ends the wait", serverDeadline},
 		{"cooldown of an operation", cooldownPerRoute},
 		{"a cooldown and a lock", cooldownAndLock},
 		{"lease lost under the handler", leaseLost},
 		{"a handler reports a lost lock", handlerReportsLoss},
 		{"degraded leases", degraded},
-		{"a wait that is served", waits},
+		{"a wait that is served", waiterIsServed},
 		{"a lock that was not needed", noLease},
 		{"no locker, and the default one", defaultLocker},
 	} {
@@ -51,7 +51,7 @@ func Run(t *testing.T, a Adapter) {
 	}
 }
 
-func oneOfFifty(t *testing.T, a Adapter) {
+func oneOfFiftyRuns(t *testing.T, a Adapter) {
 	var runs, busy, handled atomic.Int32
 	gate := newGate()
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t)}, Handle: gate.handle(&runs)})
@@ -79,7 +79,7 @@ func oneOfFifty(t *testing.T, a Adapter) {
 	}
 }
 
-func sideBySide(t *testing.T, a Adapter) {
+func differentKeysRunConcurrently(t *testing.T, a Adapter) {
 	var runs atomic.Int32
 	gate := newGate()
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t)}, Handle: gate.handle(&runs)})
@@ -99,7 +99,7 @@ func sideBySide(t *testing.T, a Adapter) {
 	all.Wait()
 }
 
-func panicFrees(t *testing.T, a Adapter) {
+func panicFreesKey(t *testing.T, a Adapter) {
 	locks := a.locks(t)
 	var panics atomic.Bool
 	panics.Store(true)
@@ -122,7 +122,7 @@ func panicFrees(t *testing.T, a Adapter) {
 	}
 }
 
-func hangUp(t *testing.T, a Adapter) {
+func disconnectKeepsKey(t *testing.T, a Adapter) {
 	locks := a.locks(t)
 	running, finish := make(chan struct{}), make(chan struct{})
 	call := a.Serve(t, Service{Options: Options{Locker: locks}, Handle: func(ctx context.Context, _ string) error {
@@ -147,9 +147,9 @@ func hangUp(t *testing.T, a Adapter) {
 	wantFree(t, locks, "order:42")
 }
 
-func advice(t *testing.T, a Adapter) {
+func retryAdvice(t *testing.T, a Adapter) {
 	held := func(left time.Duration) core.Locker {
-		return refusing(&core.NotAcquiredError{Key: "order:42", RetryAfter: left})
+		return RefusingLocker(&core.NotAcquiredError{Key: "order:42", RetryAfter: left})
 	}
 	for _, c := range []struct {
 		name   string
@@ -162,10 +162,10 @@ func advice(t *testing.T, a Adapter) {
 		{"as configured", held(30 * time.Second), 7 * time.Second, 7 * time.Second},
 		{"never beyond the holder's lease", held(2200 * time.Millisecond), 7 * time.Second, 2200 * time.Millisecond},
 		{"nor what is usual", held(300 * time.Millisecond), 0, 300 * time.Millisecond},
-		{"what is left of a cooldown", refusing(&core.NotAcquiredError{Completed: true, RetryAfter: 4100 * time.Millisecond}),
+		{"what is left of a cooldown", RefusingLocker(&core.NotAcquiredError{Completed: true, RetryAfter: 4100 * time.Millisecond}),
 			time.Second, 4100 * time.Millisecond},
-		{"backend down", refusing(core.ErrUnavailable), 3 * time.Second, 3 * time.Second},
-		{"what is left of a quarantine", refusing(&core.QuarantineError{RetryAfter: 41 * time.Second}), time.Second, 41 * time.Second},
+		{"backend down", RefusingLocker(core.ErrUnavailable), 3 * time.Second, 3 * time.Second},
+		{"what is left of a quarantine", RefusingLocker(&core.QuarantineError{RetryAfter: 41 * time.Second}), time.Second, 41 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			call := a.Serve(t, Service{Options: Options{Locker: c.locker, RetryAfter: c.set}, Handle: succeed})
@@ -210,7 +210,7 @@ func cooldown(t *testing.T, a Adapter) {
 func backendDown(t *testing.T, a Adapter) {
 	for _, err := range []error{core.ErrUnavailable, core.ErrClosed, core.ErrTooManyWaiters,
 		fmt.Errorf("%w: %w", core.ErrUnavailable, context.DeadlineExceeded)} {
-		call := a.Serve(t, Service{Options: Options{Locker: refusing(err)}, Handle: succeed})
+		call := a.Serve(t, Service{Options: Options{Locker: RefusingLocker(err)}, Handle: succeed})
 		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Unavailable {
 			t.Errorf("%v: %+v, want unavailable", err, answer)
 		}
@@ -219,14 +219,14 @@ func backendDown(t *testing.T, a Adapter) {
 
 func lockErrors(t *testing.T, a Adapter) {
 	for _, err := range []error{core.ErrConflict, core.ErrInvalidOption, core.ErrDenied, errors.New("of a Locker's own")} {
-		call := a.Serve(t, Service{Options: Options{Locker: refusing(err)}, Handle: succeed})
+		call := a.Serve(t, Service{Options: Options{Locker: RefusingLocker(err)}, Handle: succeed})
 		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Misuse {
 			t.Errorf("%v: %+v, want misuse", err, answer)
 		}
 	}
 }
 
-func leavesQueue(t *testing.T, a Adapter) {
+func disconnectLeavesQueue(t *testing.T, a Adapter) {
 	for _, replay := range []time.Duration{0, time.Minute} { // with which the handler would outlive its client
 		if replay > 0 && a.Streams {
 			continue
@@ -246,7 +246,7 @@ func leavesQueue(t *testing.T, a Adapter) {
 		wait(t, locker.calls)
 		cancel()
 		wait(t, gone)
-		locker.left(t)
+		locker.wantCanceled(t)
 		release(t, holder)
 	}
 }
@@ -363,16 +363,16 @@ func (a Answer) lost(after time.Duration) bool {
 
 // A handler may itself report the end of a lock, whether the middleware's or its own.
 func handlerReportsLoss(t *testing.T, a Adapter) {
-	if a.Mute {
+	if a.NoHandlerErrors {
 		t.Skip("the handlers of this framework return no error, so none can report a lost lock")
 	}
 	for _, err := range []error{core.ErrLost, core.ErrMaxHold, core.ErrClosed} {
-		for _, said := range []error{err, fmt.Errorf("pay: %w", err), errors.Join(errors.New("query"), err)} {
+		for _, returned := range []error{err, fmt.Errorf("pay: %w", err), errors.Join(errors.New("query"), err)} {
 			call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Cooldown: time.Minute},
-				Handle: func(context.Context, string) error { return said }})
+				Handle: func(context.Context, string) error { return returned }})
 			for range 2 {
 				if answer := call(t.Context(), "pay", "42"); !answer.lost(time.Second) {
-					t.Errorf("%v: %+v, want a retry", said, answer)
+					t.Errorf("%v: %+v, want a retry", returned, answer)
 				}
 			}
 		}
@@ -400,7 +400,7 @@ func degraded(t *testing.T, a Adapter) {
 	}
 }
 
-func waits(t *testing.T, a Adapter) {
+func waiterIsServed(t *testing.T, a Adapter) {
 	locks := a.locks(t)
 	locker := &watchedLocker{Locker: locks, calls: make(chan struct{}, 1), errs: make(chan error, 1)}
 	call := a.Serve(t, Service{

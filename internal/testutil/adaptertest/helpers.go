@@ -31,9 +31,17 @@ func (g gate) handle(runs *atomic.Int32) func(context.Context, string) error {
 	}
 }
 
-// refusing returns a Locker that always fails with err.
-func refusing(err error) core.Locker {
+// RefusingLocker returns a Locker that always fails with err.
+func RefusingLocker(err error) core.Locker {
 	return core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err })
+}
+
+// RecordingLocker returns a Locker that stores the last key in *key, and takes no lock.
+func RecordingLocker(key *string) core.Locker {
+	return core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {
+		*key = k
+		return nil, nil
+	})
 }
 
 // watchedLocker reports when each Acquire begins and how it ends.
@@ -50,8 +58,8 @@ func (l *watchedLocker) Acquire(ctx context.Context, key string, opts ...core.Op
 	return lease, err
 }
 
-// left waits until the waiter has left the queue because its client disconnected.
-func (l *watchedLocker) left(t *testing.T) {
+// wantCanceled waits until the waiter has left the queue because its client disconnected.
+func (l *watchedLocker) wantCanceled(t *testing.T) {
 	t.Helper()
 	select {
 	case err := <-l.errs:

@@ -25,8 +25,8 @@ type HTTP struct {
 	Mount func(t *testing.T, routes ...Route) http.Handler
 	// Levels are where the framework allows a middleware.
 	Levels []Level
-	// Mute is as in Adapter.
-	Mute bool
+	// NoHandlerErrors is as in Adapter.
+	NoHandlerErrors bool
 	// ReadsPlusAsSpace is set if the router decodes some plus signs in paths as spaces. Such a request
 	// is ambiguous and is rejected.
 	ReadsPlusAsSpace bool
@@ -142,7 +142,7 @@ func from(what string, name string) Key { return Key{From: what, Name: name} }
 
 // RunHTTP runs all cases, those of Run among them, over HTTP/1.1 and HTTP/2.
 func RunHTTP(t *testing.T, h HTTP) {
-	quiet(t)
+	discardLogs(t)
 	for _, proto := range []string{"HTTP/1.1", "HTTP/2.0"} {
 		t.Run(strings.ReplaceAll(proto, "/", ""), func(t *testing.T) {
 			Run(t, h.adapter(proto))
@@ -155,7 +155,7 @@ func RunHTTP(t *testing.T, h HTTP) {
 
 // adapter makes the neutral cases run over HTTP.
 func (h HTTP) adapter(proto string) Adapter {
-	return Adapter{Mute: h.Mute, Serve: func(t *testing.T, s Service) Call {
+	return Adapter{NoHandlerErrors: h.NoHandlerErrors, Serve: func(t *testing.T, s Service) Call {
 		var routes []Route
 		var runs atomic.Int32
 		for _, op := range []string{"pay", "cancel"} {
@@ -164,7 +164,7 @@ func (h HTTP) adapter(proto string) Adapter {
 				Options: HTTPOptions{Options: s.Options},
 				Handler: func(w http.ResponseWriter, r *http.Request) error {
 					if err := s.Handle(r.Context(), op); err != nil {
-						return answer(w, err)
+						return respond(w, err)
 					}
 					w.WriteHeader(http.StatusCreated)
 					_, err := fmt.Fprintf(w, "run %d", runs.Add(1))
@@ -179,7 +179,7 @@ func (h HTTP) adapter(proto string) Adapter {
 	}}
 }
 
-func answer(w http.ResponseWriter, err error) error {
+func respond(w http.ResponseWriter, err error) error {
 	switch {
 	case err == nil:
 		w.WriteHeader(http.StatusCreated)

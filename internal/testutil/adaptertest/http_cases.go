@@ -24,19 +24,19 @@ var httpCases = []struct {
 }{
 	{"keys", keys},
 	{"unusable keys", unusableKeys},
-	{"undeclared parameter", undeclared},
-	{"no route matched", unmatched},
-	{"levels", levels},
+	{"undeclared parameter", undeclaredParam},
+	{"no route matched", unmatchedRoute},
+	{"levels", middlewareLevels},
 	{"escaped paths", escapedPaths},
 	{"trailing slash", trailingSlash},
 	{"handler changes the request", changedRequest},
-	{"form fields stay", formStays},
-	{"bodies are restored", bodiesStay},
-	{"body over the cap", overCap},
-	{"problems", problems},
-	{"forged headers", forged},
-	{"a client that disconnects after it has sent a body", leavesQueueWithABody},
-	{"names", names},
+	{"form fields stay", formIsRestored},
+	{"bodies are restored", bodyIsRestored},
+	{"body over the cap", bodyOverLimit},
+	{"problems", problemResponses},
+	{"forged headers", forgedOwnerHeaders},
+	{"a client that disconnects after it has sent a body", disconnectAfterBodyLeavesQueue},
+	{"names", namedKeys},
 	{"skipper", skipper},
 	{"error handler", errorHandler},
 	{"replay: what is stored", whatIsStored},
@@ -45,15 +45,15 @@ var httpCases = []struct {
 	{"replay: a truncated response", truncatedResponse},
 	{"replay: compressed outside", compressedOutside},
 	{"replay: compressed inside", compressedInside},
-	{"replay: typed at the flush", typedAtTheFlush},
+	{"replay: typed at the flush", typeSniffedAtFlush},
 	{"replay: a lost lock is no success", lostIsNoSuccess},
 	{"replay: what success is", replaySuccess},
 	{"replay: the refusal of an inner lock is no success", innerRefusal},
 	{"a handler that stops with its client has failed", silentAfterDisconnect},
 	{"replay: a key that was completed with the core API", foreignResult},
-	{"a detached handler does not notice a disconnect", detached},
+	{"a detached handler does not notice a disconnect", detachedHandler},
 	{"a handler that writes nothing when its lock is lost", silentAfterLoss},
-	{"what success is", successSet},
+	{"what success is", customSuccess},
 	{"a cooldown around a router", cooldownAroundARouter},
 	{"the response ends after the release", responseEndsAfterRelease},
 	{"replay: an encoded body and another client", encodedForAnotherClient},
@@ -65,14 +65,14 @@ var httpCases = []struct {
 	{"websocket", upgrade},
 }
 
-// recorder is a Locker that records the keys it is asked for.
-type recorder struct {
+// keyRecorder is a Locker that records the keys it is asked for.
+type keyRecorder struct {
 	core.Locker
 	mu   sync.Mutex
 	keys []string
 }
 
-func (r *recorder) Acquire(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
+func (r *keyRecorder) Acquire(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
 	r.mu.Lock()
 	r.keys = append(r.keys, key)
 	r.mu.Unlock()
@@ -80,7 +80,7 @@ func (r *recorder) Acquire(ctx context.Context, key string, opts ...core.Option)
 }
 
 // take returns the keys since the last call.
-func (r *recorder) take() []string {
+func (r *keyRecorder) take() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	keys := r.keys
@@ -88,14 +88,14 @@ func (r *recorder) take() []string {
 	return keys
 }
 
-func newRecorder(t *testing.T) *recorder { return &recorder{Locker: locktest.New(t)} }
+func newKeyRecorder(t *testing.T) *keyRecorder { return &keyRecorder{Locker: locktest.New(t)} }
 
 // start starts a service with routes. By default a route is a POST that succeeds.
 func (h HTTP) start(t *testing.T, proto string, routes ...Route) *service {
 	t.Helper()
 	for i := range routes {
 		if routes[i].Handler == nil {
-			routes[i].Handler = func(w http.ResponseWriter, _ *http.Request) error { return answer(w, nil) }
+			routes[i].Handler = func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) }
 		}
 		if routes[i].Method == "" {
 			routes[i].Method = http.MethodPost
@@ -109,8 +109,8 @@ var (
 	formType = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
 )
 
-func undeclared(t *testing.T, h HTTP, proto string) {
-	locker := newRecorder(t)
+func undeclaredParam(t *testing.T, h HTTP, proto string) {
+	locker := newKeyRecorder(t)
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("orderID"), Options: HTTPOptions{Options: Options{Locker: locker}}})
 	logged := captureLog(t)
 	got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil)
@@ -125,10 +125,10 @@ func undeclared(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-func unmatched(t *testing.T, h HTTP, proto string) {
+func unmatchedRoute(t *testing.T, h HTTP, proto string) {
 	for _, level := range h.Levels {
 		t.Run(string(level), func(t *testing.T) {
-			locker := newRecorder(t)
+			locker := newKeyRecorder(t)
 			service := h.start(t, proto, Route{Level: level, Path: "/g/o/:id", Key: byParam("id"),
 				Options: HTTPOptions{Options: Options{Locker: locker}}})
 			for _, q := range []struct {
@@ -153,13 +153,13 @@ func unmatched(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-func levels(t *testing.T, h HTTP, proto string) {
+func middlewareLevels(t *testing.T, h HTTP, proto string) {
 	for _, level := range h.Levels {
 		for _, perRoute := range []bool{false, true} {
-			locker, pattern := newRecorder(t), ""
+			locker, pattern := newKeyRecorder(t), ""
 			service := h.start(t, proto, Route{Level: level, Path: "/g/o/:id", Key: byParam("id"),
 				Options: HTTPOptions{Options: Options{Locker: locker, PerRoute: perRoute}},
-				Handler: func(w http.ResponseWriter, r *http.Request) error { pattern = r.Pattern; return answer(w, nil) }})
+				Handler: func(w http.ResponseWriter, r *http.Request) error { pattern = r.Pattern; return respond(w, nil) }})
 			got := service.do(t.Context(), http.MethodPost, "/g/o/42", nil, nil)
 			keys := locker.take()
 			if got.status != http.StatusCreated || len(keys) != 1 {
@@ -182,7 +182,7 @@ func levels(t *testing.T, h HTTP, proto string) {
 }
 
 func escapedPaths(t *testing.T, h HTTP, proto string) {
-	locker := newRecorder(t)
+	locker := newKeyRecorder(t)
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}}})
 	for target, want := range map[string]string{
 		"/o/ab":           "id:ab",
@@ -220,7 +220,7 @@ func escapedPaths(t *testing.T, h HTTP, proto string) {
 }
 
 func trailingSlash(t *testing.T, h HTTP, proto string) {
-	locker := newRecorder(t)
+	locker := newKeyRecorder(t)
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}}})
 	got := service.do(t.Context(), http.MethodPost, "/o/42/", nil, nil)
 	for _, key := range locker.take() { // where the framework takes it for the route at all
@@ -241,7 +241,7 @@ func changedRequest(t *testing.T, h HTTP, proto string) {
 			r.Body = io.NopCloser(strings.NewReader(`{"id":2}`))
 			r.URL.Path, r.Method = "/o/2", http.MethodGet
 			r.SetPathValue("id", "2")
-			return answer(w, nil)
+			return respond(w, nil)
 		}})
 	if got := service.do(t.Context(), http.MethodPost, "/o/1", jsonType, strings.NewReader(`{"id":1}`)); got.status != http.StatusCreated {
 		t.Errorf("%+v", got)
@@ -249,7 +249,7 @@ func changedRequest(t *testing.T, h HTTP, proto string) {
 	wantFree(t, locks, "id:1")
 }
 
-func formStays(t *testing.T, h HTTP, proto string) {
+func formIsRestored(t *testing.T, h HTTP, proto string) {
 	var multi bytes.Buffer
 	form := multipart.NewWriter(&multi)
 	for _, field := range [][2]string{{"a", "1"}, {"id", "7"}, {"b", "2"}} {
@@ -262,7 +262,7 @@ func formStays(t *testing.T, h HTTP, proto string) {
 		"application/x-www-form-urlencoded": "a=1&id=7&b=2",
 		form.FormDataContentType():          multi.String(),
 	} {
-		locker := newRecorder(t)
+		locker := newKeyRecorder(t)
 		service := h.start(t, proto, Route{Path: "/o/:id", Key: from("form", "id"),
 			Options: HTTPOptions{Options: Options{Locker: locker}},
 			Handler: func(w http.ResponseWriter, r *http.Request) error {
@@ -276,7 +276,7 @@ func formStays(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-func bodiesStay(t *testing.T, h HTTP, proto string) {
+func bodyIsRestored(t *testing.T, h HTTP, proto string) {
 	body := `{"id":"7","filler":"` + strings.Repeat("x", 200_000) + `"}`
 	for _, key := range []Key{from("json", "id"), {From: "body"}, byParam("id")} {
 		service := h.start(t, proto, Route{Path: "/o/:id", Key: key,
@@ -289,7 +289,7 @@ func bodiesStay(t *testing.T, h HTTP, proto string) {
 				if err := r.Body.Close(); err != nil {
 					t.Errorf("Close: %v", err)
 				}
-				return answer(w, nil)
+				return respond(w, nil)
 			}})
 		for name, reader := range map[string]io.Reader{
 			"known length": strings.NewReader(body),
@@ -302,7 +302,7 @@ func bodiesStay(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-func overCap(t *testing.T, h HTTP, proto string) {
+func bodyOverLimit(t *testing.T, h HTTP, proto string) {
 	fitting := `{"id":"7"}`
 	for _, key := range []Key{from("json", "id"), {From: "body"}, from("form", "id")} {
 		header := jsonType
@@ -312,7 +312,7 @@ func overCap(t *testing.T, h HTTP, proto string) {
 		ran := false
 		service := h.start(t, proto, Route{Path: "/o/:id", Key: key,
 			Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}, MaxBody: int64(len(fitting))},
-			Handler: func(w http.ResponseWriter, _ *http.Request) error { ran = true; return answer(w, nil) }})
+			Handler: func(w http.ResponseWriter, _ *http.Request) error { ran = true; return respond(w, nil) }})
 		for name, reader := range map[string]io.Reader{
 			"known length": strings.NewReader(fitting + " "),
 			"chunked":      io.MultiReader(strings.NewReader(fitting + " ")),
@@ -333,7 +333,7 @@ func overCap(t *testing.T, h HTTP, proto string) {
 		service := h.start(t, proto, Route{Path: "/o/:id", Key: from(key, "id"), Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}},
 			Handler: func(w http.ResponseWriter, r *http.Request) error {
 				_, _ = io.Copy(io.Discard, r.Body)
-				return answer(w, nil)
+				return respond(w, nil)
 			}})
 		if got := service.do(t.Context(), http.MethodPost, "/o/7", nil, strings.NewReader(large)); got.status != want {
 			t.Errorf("1 MiB and a byte by %s: %d, want %d", key, got.status, want)
@@ -341,7 +341,7 @@ func overCap(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-func problems(t *testing.T, h HTTP, proto string) {
+func problemResponses(t *testing.T, h HTTP, proto string) {
 	secret := errors.New("dial tcp 10.0.0.7:6379: secret")
 	for _, c := range []struct {
 		name   string
@@ -352,12 +352,12 @@ func problems(t *testing.T, h HTTP, proto string) {
 		text   string // in the body
 		retry  string
 	}{
-		{"busy", refusing(&core.NotAcquiredError{Key: "id:42", RetryAfter: 1500 * time.Millisecond}), byParam("id"), 409, "Busy", "this resource", "1"},
-		{"completed", refusing(&core.NotAcquiredError{Key: "id:42", RetryAfter: 1500 * time.Millisecond, Completed: true}), byParam("id"), 409, "Completed", "a request for this resource", "2"},
+		{"busy", RefusingLocker(&core.NotAcquiredError{Key: "id:42", RetryAfter: 1500 * time.Millisecond}), byParam("id"), 409, "Busy", "this resource", "1"},
+		{"completed", RefusingLocker(&core.NotAcquiredError{Key: "id:42", RetryAfter: 1500 * time.Millisecond, Completed: true}), byParam("id"), 409, "Completed", "a request for this resource", "2"},
 		{"bad key", nil, from("header", "K"), 400, "Bad_key", `header \"K\" is missing`, ""},
 		{"a key function's error", nil, custom("", secret), 400, "Bad_key", "", ""},
-		{"unavailable", refusing(errors.Join(core.ErrUnavailable, secret)), byParam("id"), 503, "Unavailable", "", "1"},
-		{"misuse", refusing(errors.Join(core.ErrConflict, secret)), byParam("id"), 500, "Internal", "", ""},
+		{"unavailable", RefusingLocker(errors.Join(core.ErrUnavailable, secret)), byParam("id"), 503, "Unavailable", "", "1"},
+		{"misuse", RefusingLocker(errors.Join(core.ErrConflict, secret)), byParam("id"), 500, "Internal", "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			captureLog(t)
@@ -383,7 +383,7 @@ func problems(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-func forged(t *testing.T, h HTTP, proto string) {
+func forgedOwnerHeaders(t *testing.T, h HTTP, proto string) {
 	locks := locktest.New(t)
 	lease := hold(t, locks, "id:42")
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locks}}})
@@ -398,7 +398,7 @@ func forged(t *testing.T, h HTTP, proto string) {
 }
 
 // Over HTTP/1 the server notices a disconnect only after the body has been read.
-func leavesQueueWithABody(t *testing.T, h HTTP, proto string) {
+func disconnectAfterBodyLeavesQueue(t *testing.T, h HTTP, proto string) {
 	for name, c := range map[string]struct {
 		key    Key
 		filler int
@@ -425,28 +425,28 @@ func leavesQueueWithABody(t *testing.T, h HTTP, proto string) {
 			time.Sleep(20 * time.Millisecond) // it may stand in the queue by now, or not: both are right
 			cancel()
 			wait(t, gone)
-			locker.left(t)
+			locker.wantCanceled(t)
 			release(t, holder)
 		})
 	}
 }
 
-func names(t *testing.T, h HTTP, proto string) {
+func namedKeys(t *testing.T, h HTTP, proto string) {
 	for _, isNamed := range []bool{false, true} {
 		gate := newGate()
 		running := make(chan struct{}, 2)
-		wait1 := func(w http.ResponseWriter, _ *http.Request) error {
+		block := func(w http.ResponseWriter, _ *http.Request) error {
 			running <- struct{}{}
 			<-gate
-			return answer(w, nil)
+			return respond(w, nil)
 		}
 		options := HTTPOptions{Options: Options{Locker: locktest.New(t)}}
 		user, order := byParam("id"), byParam("id")
 		if isNamed {
 			user, order = named("user", user), named("order", order)
 		}
-		service := h.start(t, proto, Route{Path: "/users/:id", Key: user, Options: options, Handler: wait1},
-			Route{Path: "/orders/:id", Key: order, Options: options, Handler: wait1})
+		service := h.start(t, proto, Route{Path: "/users/:id", Key: user, Options: options, Handler: block},
+			Route{Path: "/orders/:id", Key: order, Options: options, Handler: block})
 		first := make(chan reply, 1)
 		go func() { first <- service.do(t.Context(), http.MethodPost, "/users/7", nil, nil) }()
 		wait(t, running)
@@ -466,7 +466,7 @@ func names(t *testing.T, h HTTP, proto string) {
 }
 
 func skipper(t *testing.T, h HTTP, proto string) {
-	locker := newRecorder(t)
+	locker := newKeyRecorder(t)
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: from("header", "K"), Options: HTTPOptions{
 		Options: Options{Locker: locker}, Skip: func(r *http.Request) bool { return r.URL.Query().Has("dry") },
 	}})
@@ -482,7 +482,7 @@ func errorHandler(t *testing.T, h HTTP, proto string) {
 	var got error
 	writes := true
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{
-		Options: Options{Locker: refusing(&core.NotAcquiredError{Key: "id:42"})},
+		Options: Options{Locker: RefusingLocker(&core.NotAcquiredError{Key: "id:42"})},
 		OnError: func(w http.ResponseWriter, _ *http.Request, err error) {
 			if got = err; writes {
 				w.WriteHeader(http.StatusTooManyRequests)
@@ -502,14 +502,14 @@ func errorHandler(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-func successSet(t *testing.T, h HTTP, proto string) {
+func customSuccess(t *testing.T, h HTTP, proto string) {
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"),
 		Options: HTTPOptions{Options: Options{Locker: locktest.New(t), Cooldown: time.Minute}, Success: func(status int) bool { return status == 202 || status == 422 }},
 		Handler: func(w http.ResponseWriter, r *http.Request) error {
 			if r.URL.Query().Has("fail") {
-				return answer(w, ErrFailed)
+				return respond(w, ErrFailed)
 			}
-			return answer(w, nil)
+			return respond(w, nil)
 		}})
 	post := func(target string) int { return service.do(t.Context(), http.MethodPost, target, nil, nil).status }
 	if a, b := post("/o/1"), post("/o/1"); a != 201 || b != 201 {
@@ -536,8 +536,8 @@ func cooldownAroundARouter(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// quiet keeps what the cases log on purpose out of the test's output.
-func quiet(t *testing.T) {
+// discardLogs keeps what the cases log on purpose out of the test's output.
+func discardLogs(t *testing.T) {
 	before := slog.Default()
 	slog.SetDefault(slog.New(slog.DiscardHandler))
 	t.Cleanup(func() { slog.SetDefault(before) })

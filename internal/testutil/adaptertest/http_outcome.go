@@ -72,7 +72,7 @@ func responseEndsAfterRelease(t *testing.T, h HTTP, proto string) {
 // An encoded body, such as an upstream server's, is replayed only to clients that can decode it.
 func encodedForAnotherClient(t *testing.T, h HTTP, proto string) {
 	var runs atomic.Int32
-	service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
+	service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
 		runs.Add(1)
 		w.Header().Set("Content-Encoding", "gzip")
 		zipped := gzip.NewWriter(w)
@@ -109,12 +109,12 @@ func encodedForAnotherClient(t *testing.T, h HTTP, proto string) {
 
 // A reverse proxy adds the upstream's values to those of outer middlewares.
 func addedHeaderValues(t *testing.T, h HTTP, proto string) {
-	route := submission(t, func(w http.ResponseWriter, r *http.Request) error {
+	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		w.Header().Add("X-Request-Id", "upstream")
 		w.Header().Add("X-Echoed-Id", r.Header.Get("Id"))
 		w.Header()["set-cookie"] = []string{"session=secret"}
 		w.Header().Del("Set-Cookie")
-		return answer(w, nil)
+		return respond(w, nil)
 	})
 	route.Method = http.MethodPost
 	mounted := h.Mount(t, route)
@@ -139,10 +139,10 @@ func addedHeaderValues(t *testing.T, h HTTP, proto string) {
 // The database may know a key that Redis has forgotten. Its mismatch is not the response to that key.
 func mismatchIsNeverStored(t *testing.T, h HTTP, proto string) {
 	var runs atomic.Int32
-	route := submission(t, func(w http.ResponseWriter, r *http.Request) error {
+	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		runs.Add(1)
 		err := fmt.Errorf("pay: %w", admit.ErrMismatch)
-		if h.Mute || r.URL.Query().Has("written") {
+		if h.NoHandlerErrors || r.URL.Query().Has("written") {
 			httplock.RefusalOf(r.Context(), err).Write(w)
 			return nil
 		}
@@ -160,7 +160,7 @@ func mismatchIsNeverStored(t *testing.T, h HTTP, proto string) {
 }
 
 func handlerSeesSubmission(t *testing.T, h HTTP, proto string) {
-	service := h.start(t, proto, submission(t, func(w http.ResponseWriter, r *http.Request) error {
+	service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		s := admit.SubmissionOf(r.Context())
 		_, err := fmt.Fprint(w, s.Key, " ", len(s.Fingerprint), " ", s.Keep)
 		return err
@@ -175,7 +175,7 @@ func handlerSeesSubmission(t *testing.T, h HTTP, proto string) {
 // An error does not always mean that the response was cut short.
 func errorAfterResponse(t *testing.T, h HTTP, proto string) {
 	h.skipIfBuffered(t)
-	if h.Mute {
+	if h.NoHandlerErrors {
 		t.Skip("handlers of this framework return no error")
 	}
 
@@ -189,7 +189,7 @@ func errorAfterResponse(t *testing.T, h HTTP, proto string) {
 		"half a JSON document": {[]string{"Content-Type", "application/json"}, `[{"order":42}`, false},
 		"text":                 {[]string{"Content-Type", "text/csv"}, "42,paid\n", false},
 	} {
-		service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
+		service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
 			w.Header().Set(c.header[0], c.header[1])
 			_, _ = io.WriteString(w, c.body)
 			return io.ErrUnexpectedEOF

@@ -18,8 +18,8 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// submission returns a route that replays under the client's Idempotency-Key.
-func submission(t *testing.T, handler func(w http.ResponseWriter, r *http.Request) error) Route {
+// replayRoute returns a route that replays under the client's Idempotency-Key.
+func replayRoute(t *testing.T, handler func(w http.ResponseWriter, r *http.Request) error) Route {
 	return Route{Path: "/o/:id", Key: from("header", "Idempotency-Key"), Handler: handler,
 		Options: HTTPOptions{Options: Options{Locker: locktest.New(t), Replay: keep}}}
 }
@@ -34,7 +34,7 @@ func withKey(key string, more ...string) http.Header {
 
 // The handler's response is replayed, without what belongs to one request or connection.
 func whatIsStored(t *testing.T, h HTTP, proto string) {
-	route := submission(t, func(w http.ResponseWriter, _ *http.Request) error {
+	route := replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
 		header := w.Header()
 		header.Set("Location", "/orders/42")
 		header["X-Two"] = []string{"a", "b: c"}
@@ -76,7 +76,7 @@ func whatIsStored(t *testing.T, h HTTP, proto string) {
 
 func sameRequest(t *testing.T, h HTTP, proto string) {
 	var runs atomic.Int32
-	route := submission(t, func(w http.ResponseWriter, r *http.Request) error {
+	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		body, err := io.ReadAll(r.Body)
 		if err != nil || len(body) == 0 && r.URL.Query().Get("parsed") == "" {
 			t.Errorf("the handler reads %d bytes, %v", len(body), err)
@@ -159,10 +159,10 @@ func withoutBody(t *testing.T, h HTTP, proto string) {
 		http.MethodPut: func(http.ResponseWriter, *http.Request) error { return nil },
 	} {
 		var runs atomic.Int32
-		route := submission(t, func(w http.ResponseWriter, r *http.Request) error { runs.Add(1); return handler(w, r) })
+		route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error { runs.Add(1); return handler(w, r) })
 		route.Method = method
 		mounted := h.Mount(t, route)
-		service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { mounted.ServeHTTP(compressingAll{w, t}, r) }))
+		service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { mounted.ServeHTTP(noEmptyWrites{w, t}, r) }))
 		send := func() reply { return service.do(t.Context(), method, "/o/1", withKey("k"), nil) }
 		first, second := send(), send()
 		if runs.Load() != 1 || first.status != second.status || first.body+second.body != "" ||
@@ -177,7 +177,7 @@ func truncatedResponse(t *testing.T, h HTTP, proto string) {
 	h.skipIfBuffered(t)
 	for i, sent := range []string{"", "half of it"} {
 		var runs atomic.Int32
-		service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
+		service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
 			runs.Add(1)
 			w.Header().Set("Content-Length", "20")
 			w.WriteHeader(http.StatusCreated)
@@ -194,14 +194,14 @@ func truncatedResponse(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// compressingAll stands for middlewares that compress every write, and so turn an empty body into
+// noEmptyWrites stands for middlewares that compress every write, and so turn an empty body into
 // 23 bytes.
-type compressingAll struct {
+type noEmptyWrites struct {
 	http.ResponseWriter
 	t *testing.T
 }
 
-func (c compressingAll) Write(b []byte) (int, error) {
+func (c noEmptyWrites) Write(b []byte) (int, error) {
 	if len(b) == 0 {
 		c.t.Error("a body of no bytes is written")
 	}
@@ -211,7 +211,7 @@ func (c compressingAll) Write(b []byte) (int, error) {
 // With compression outside the lock, each client gets the encoding that it accepts.
 func compressedOutside(t *testing.T, h HTTP, proto string) {
 	text := strings.Repeat("hello ", 100)
-	route := submission(t, func(w http.ResponseWriter, _ *http.Request) error {
+	route := replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
 		w.Header().Set("Content-Type", "text/plain")
 		_, err := io.WriteString(w, text)
 		return err
@@ -225,7 +225,7 @@ func compressedOutside(t *testing.T, h HTTP, proto string) {
 		}
 		w.Header().Set("Content-Encoding", "gzip")
 		zipped := gzip.NewWriter(w)
-		mounted.ServeHTTP(compressing{w, zipped}, r)
+		mounted.ServeHTTP(gzipWriter{w, zipped}, r)
 		_ = zipped.Close()
 	}))
 	for i, accepts := range []string{"identity", "gzip", "identity", "gzip", "identity"} {
@@ -248,7 +248,7 @@ func compressedOutside(t *testing.T, h HTTP, proto string) {
 
 // The type of a body that the handler compressed is not sniffed.
 func compressedInside(t *testing.T, h HTTP, proto string) {
-	service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
+	service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
 		w.Header().Set("Content-Encoding", "gzip")
 		zipped := gzip.NewWriter(w)
 		defer func() { _ = zipped.Close() }()
@@ -264,8 +264,8 @@ func compressedInside(t *testing.T, h HTTP, proto string) {
 }
 
 // The type is sniffed from what was written before the first flush.
-func typedAtTheFlush(t *testing.T, h HTTP, proto string) {
-	service := h.start(t, proto, submission(t, func(w http.ResponseWriter, _ *http.Request) error {
+func typeSniffedAtFlush(t *testing.T, h HTTP, proto string) {
+	service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
 		_, _ = io.WriteString(w, "<")
 		_ = http.NewResponseController(w).Flush()
 		_, err := io.WriteString(w, "html>")
@@ -281,11 +281,11 @@ func typedAtTheFlush(t *testing.T, h HTTP, proto string) {
 
 // A lost lock is a failure, even if WithSuccess accepts the status that was never sent.
 func lostIsNoSuccess(t *testing.T, h HTTP, proto string) {
-	route := submission(t, func(w http.ResponseWriter, _ *http.Request) error { return core.ErrLost })
+	route := replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error { return core.ErrLost })
 	route.Options.Success = func(int) bool { return true }
 	service := h.start(t, proto, route)
 	for range 2 {
-		if got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil); !h.Mute && got.status != http.StatusServiceUnavailable {
+		if got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil); !h.NoHandlerErrors && got.status != http.StatusServiceUnavailable {
 			t.Errorf("%+v, want 503", got)
 		}
 	}
@@ -299,7 +299,7 @@ func silentAfterDisconnect(t *testing.T, h HTTP, proto string) {
 	service := h.start(t, proto, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: options,
 		Handler: func(w http.ResponseWriter, r *http.Request) error {
 			if !r.URL.Query().Has("slow") {
-				return answer(w, nil)
+				return respond(w, nil)
 			}
 			running <- struct{}{}
 			<-r.Context().Done()
@@ -316,13 +316,13 @@ func silentAfterDisconnect(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-type compressing struct {
+type gzipWriter struct {
 	http.ResponseWriter
 	zipped *gzip.Writer
 }
 
 // Write reports more bytes than it was given, as echo v4's Gzip does after buffering.
-func (c compressing) Write(b []byte) (int, error) {
+func (c gzipWriter) Write(b []byte) (int, error) {
 	n, err := c.zipped.Write(b)
 	return n + 1, err
 }
@@ -330,7 +330,7 @@ func (c compressing) Write(b []byte) (int, error) {
 // WithSuccess applies to replay as it does to cooldowns.
 func replaySuccess(t *testing.T, h HTTP, proto string) {
 	var runs atomic.Int32
-	route := submission(t, func(w http.ResponseWriter, r *http.Request) error {
+	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		if r.URL.Query().Has("declined") {
 			w.WriteHeader(http.StatusPaymentRequired)
 		}
@@ -359,9 +359,9 @@ func replaySuccess(t *testing.T, h HTTP, proto string) {
 func innerRefusal(t *testing.T, h HTTP, proto string) {
 	locks := locktest.New(t)
 	inner := Route{Method: http.MethodPost, Path: "/o/:id", Key: named("order", byParam("id")), Options: HTTPOptions{Options: Options{Locker: locks}},
-		Handler: func(w http.ResponseWriter, _ *http.Request) error { return answer(w, nil) }}
+		Handler: func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) }}
 	within := h.Mount(t, inner)
-	outer := submission(t, func(w http.ResponseWriter, r *http.Request) error {
+	outer := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		within.ServeHTTP(struct{ http.ResponseWriter }{w}, r) // as many middlewares wrap it
 		return nil
 	})
@@ -387,7 +387,7 @@ func innerRefusal(t *testing.T, h HTTP, proto string) {
 // A stored result that is not an HTTP response is never sent.
 func foreignResult(t *testing.T, h HTTP, proto string) {
 	locks := locktest.New(t)
-	route := submission(t, nil)
+	route := replayRoute(t, nil)
 	route.Options.Locker = locks
 	service := h.start(t, proto, route)
 	for _, result := range []string{"", `{"secret":1}`, "HTTP"} {
@@ -403,7 +403,7 @@ func foreignResult(t *testing.T, h HTTP, proto string) {
 }
 
 // A detached handler learns of a disconnect neither from its context nor from its writes.
-func detached(t *testing.T, h HTTP, proto string) {
+func detachedHandler(t *testing.T, h HTTP, proto string) {
 	for name, options := range map[string]HTTPOptions{
 		"detached": {Detached: true},
 		"replay":   {Options: Options{Replay: keep, MaxReplay: 1 << 20}},

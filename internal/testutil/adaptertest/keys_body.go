@@ -24,7 +24,7 @@ func stalledBody(t *testing.T, h HTTP) {
 		}
 		server := httptest.NewUnstartedServer(h.Mount(t, Route{
 			Method: http.MethodPost, Path: "/o/:id", Key: key, Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}},
-			Handler: func(w http.ResponseWriter, _ *http.Request) error { return answer(w, nil) },
+			Handler: func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) },
 		}))
 		server.Config.ReadHeaderTimeout, server.Config.ReadTimeout = time.Minute, 50*time.Millisecond
 		server.Start()
@@ -60,7 +60,7 @@ type FingerprintOptions[K, O any] struct {
 
 // RunFingerprints checks which requests replay treats as retries under each fingerprint option.
 func RunFingerprints[K, O any](t *testing.T, f FingerprintOptions[K, O]) {
-	quiet(t)
+	discardLogs(t)
 
 	type step struct {
 		target, body string // the target is "/o/1" unless set

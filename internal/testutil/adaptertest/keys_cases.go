@@ -34,11 +34,11 @@ func (h HTTP) table(t *testing.T, proto string, requests []request) {
 
 // check has send mount a route with q's key function and post q to it, and checks the result.
 func (q request) check(t *testing.T, send func(route Route, target string) reply) {
-	locker := newRecorder(t)
+	locker := newKeyRecorder(t)
 	ran := false
 	got := send(Route{
 		Method: http.MethodPost, Path: "/o/:id", Key: q.key, Options: HTTPOptions{Options: Options{Locker: locker}},
-		Handler: func(w http.ResponseWriter, _ *http.Request) error { ran = true; return answer(w, nil) },
+		Handler: func(w http.ResponseWriter, _ *http.Request) error { ran = true; return respond(w, nil) },
 	}, cmp.Or(q.target, "/o/42"))
 	keys := locker.take()
 

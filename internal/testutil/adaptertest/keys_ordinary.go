@@ -11,7 +11,7 @@ import (
 
 // RunKeys checks that ordinary requests get their key, and that each rejection names its cause.
 func RunKeys(t *testing.T, h HTTP) {
-	quiet(t)
+	discardLogs(t)
 	t.Run("accepted", func(t *testing.T) { h.tableInMemory(t, ordinaryRequests()) })
 	t.Run("rejected", func(t *testing.T) { h.tableInMemory(t, rejectedRequests()) })
 	t.Run("canonical", func(t *testing.T) { h.tableInMemory(t, canonicalRequests()) })
@@ -42,7 +42,9 @@ const (
 	orderURL      = "/o/1?order=42"
 )
 
-func typed(contentType string) http.Header { return http.Header{"Content-Type": {contentType}} }
+func contentTypeHeader(contentType string) http.Header {
+	return http.Header{"Content-Type": {contentType}}
+}
 
 func ordinaryRequests() []request {
 	query, form, json := from("query", "order"), from("form", "order"), from("json", "order")
@@ -51,14 +53,14 @@ func ordinaryRequests() []request {
 		{name: "form and URL agree", key: form, target: orderURL, header: formType, body: "order=42"},
 		{name: "query and form agree", key: query, target: orderURL, header: formType, body: "order=42&Order=42"},
 		{name: "query and JSON agree", key: query, target: orderURL, header: jsonType, body: `{"order":4.2e1}`},
-		{name: "query and XML agree", key: query, target: orderURL, header: typed("text/xml"), body: `<r order="42"><order>42</order></r>`},
+		{name: "query and XML agree", key: query, target: orderURL, header: contentTypeHeader("text/xml"), body: `<r order="42"><order>42</order></r>`},
 		{name: "JSON and query agree", key: json, target: orderURL, header: jsonType, body: object},
 		{name: "equal cookies", key: from("cookie", "order"), header: http.Header{"Cookie": {"order=42; order=42"}}},
 		{name: "equal headers", key: from("header", "order"), header: http.Header{"Order": {"42", "42"}}},
 
-		{name: "JSON as text", key: json, header: typed("text/plain;charset=UTF-8"), body: object},
-		{name: "JSON as a vendor type", key: json, header: typed("application/vnd.api+json"), body: object},
-		{name: "JSON type in upper case", key: json, header: typed("Application/JSON"), body: object},
+		{name: "JSON as text", key: json, header: contentTypeHeader("text/plain;charset=UTF-8"), body: object},
+		{name: "JSON as a vendor type", key: json, header: contentTypeHeader("application/vnd.api+json"), body: object},
+		{name: "JSON type in upper case", key: json, header: contentTypeHeader("Application/JSON"), body: object},
 		{name: "JSON as a form", key: json, header: formType, body: object},
 		{name: "JSON with a BOM", key: json, header: jsonType, body: "\ufeff" + object},
 		{name: "JSON with GBK in another field", key: json, header: jsonType, body: "{\"order\":42,\"note\":\"\xb6\xa9\"}"},
@@ -66,16 +68,16 @@ func ordinaryRequests() []request {
 		{name: "JSON array index", key: named("order", from("json", "events.0.id")), body: `{"events":[{"id":42},{"id":43}]}`},
 
 		{name: "form with a bare percent sign", key: form, header: formType, body: "order=42&note=50% off; today"},
-		{name: "form with a malformed type", key: form, header: typed(urlEncoded + "; text/html; charset=utf-8"), body: "order=42"},
+		{name: "form with a malformed type", key: form, header: contentTypeHeader(urlEncoded + "; text/html; charset=utf-8"), body: "order=42"},
 		{name: "form at the field limit", key: form, header: formType, body: "order=42" + strings.Repeat("&x", 9999)},
 
-		{name: "query with unrelated XML", key: query, target: orderURL, header: typed("application/xml"),
+		{name: "query with unrelated XML", key: query, target: orderURL, header: contentTypeHeader("application/xml"),
 			body: `<?xml version="1.0" encoding="GBK"?><order><item><order>1</order></item></order>`},
-		{name: "query with unrelated YAML", key: query, target: orderURL, header: typed("application/yaml"), body: "sort_order: 1"},
-		{name: "query with unrelated MessagePack", key: query, target: orderURL, header: typed("application/msgpack"), body: "\x81\xa1x\x01"},
+		{name: "query with unrelated YAML", key: query, target: orderURL, header: contentTypeHeader("application/yaml"), body: "sort_order: 1"},
+		{name: "query with unrelated MessagePack", key: query, target: orderURL, header: contentTypeHeader("application/msgpack"), body: "\x81\xa1x\x01"},
 		{name: "query with unrelated invalid JSON", key: query, target: orderURL, header: jsonType, body: "note=1"},
 		{name: "query with an object of its name", key: query, target: orderURL, header: jsonType, body: `{"order":{"note":1}}`},
-		{name: "query with a large unbound upload", key: query, target: orderURL, header: typed("application/geo+json"), body: strings.Repeat(" ", 1<<20+1)},
+		{name: "query with a large unbound upload", key: query, target: orderURL, header: contentTypeHeader("application/geo+json"), body: strings.Repeat(" ", 1<<20+1)},
 	}
 	for i := range requests {
 		requests[i].want = "order:42"
@@ -100,25 +102,25 @@ func rejectedRequests() []request {
 		{name: "GBK value", key: json, body: "{\"order\":\"\xb6\xa9\"}", detail: "UTF-8"},
 		{name: "UTF-16", key: json, body: "\xff\xfe{\x00}\x00", detail: "UTF-8"},
 		{name: "deep JSON", key: json, body: `{"order":42,"x":` + strings.Repeat("[", 100_000), detail: "nested more than 10000"},
-		{name: "deep XML", key: query, target: orderURL, header: typed("text/xml"), body: strings.Repeat("<a>", 10_001), detail: "nested more than 10000"},
+		{name: "deep XML", key: query, target: orderURL, header: contentTypeHeader("text/xml"), body: strings.Repeat("<a>", 10_001), detail: "nested more than 10000"},
 		{name: "huge number", key: json, body: `{"order":1e` + strings.Repeat("9", 9000) + "}", detail: "too large"},
 		{name: "too many fields", key: form, header: formType, body: "order=42" + strings.Repeat("&x", 10_000), status: tooLarge, detail: "10000 fields"},
-		{name: "too many parts", key: form, header: typed(multipartType), status: tooLarge, detail: "1000 parts",
+		{name: "too many parts", key: form, header: contentTypeHeader(multipartType), status: tooLarge, detail: "1000 parts",
 			body: multipartOf(strings.Split("order=42"+strings.Repeat("&x=1", 1000), "&")...)},
 		{name: "too many parameters", key: query, target: orderURL + strings.Repeat("&x", 10_000), detail: "10000 parameters"},
 		{name: "too many cookies", key: from("cookie", "order"), header: http.Header{"Cookie": {"order=42" + strings.Repeat("; x=1", 3000)}}, detail: "3000 cookies"},
-		{name: "truncated multipart form", key: form, header: typed(multipartType), body: strings.TrimSuffix(multipartOf("order=42"), "--b--\r\n"), detail: "incomplete"},
+		{name: "truncated multipart form", key: form, header: contentTypeHeader(multipartType), body: strings.TrimSuffix(multipartOf("order=42"), "--b--\r\n"), detail: "incomplete"},
 		{name: "bare percent sign in the value", key: form, header: formType, body: "order=50%", detail: "percent-encoded"},
 		{name: "JSON for a form key", key: form, header: jsonType, body: `{"order":42}`, status: unsupported, detail: urlEncoded},
 		{name: "JSON as a form for a form key", key: form, header: formType, body: `{"order":42}`, detail: "the body is JSON"},
 		{name: "form without a type", key: form, body: "order=42", status: unsupported, detail: urlEncoded},
 
-		{name: "XML differs", key: query, target: orderURL, header: typed("application/xml"), body: "<r><Order>4<![CDATA[3]]></Order></r>", detail: differs},
+		{name: "XML differs", key: query, target: orderURL, header: contentTypeHeader("application/xml"), body: "<r><Order>4<![CDATA[3]]></Order></r>", detail: differs},
 		{name: "JSON array differs", key: query, target: orderURL, header: jsonType, body: `{"order":[42,43]}`, detail: differs},
 		{name: "form inside JSON differs", key: json, header: formType, body: `{"order":42,"x":"&order=43&"}`, detail: differs},
-		{name: "YAML has the name", key: query, target: orderURL, header: typed("application/yaml"), body: "Order: 43", status: unsupported, detail: "Content-Type"},
-		{name: "TOML escapes the name", key: query, target: orderURL, header: typed("application/toml"), body: `"\u006frder" = 43`, status: unsupported},
-		{name: "MessagePack array", key: query, target: orderURL, header: typed("application/msgpack"), body: "\x91\x2b", status: unsupported},
+		{name: "YAML has the name", key: query, target: orderURL, header: contentTypeHeader("application/yaml"), body: "Order: 43", status: unsupported, detail: "Content-Type"},
+		{name: "TOML escapes the name", key: query, target: orderURL, header: contentTypeHeader("application/toml"), body: `"\u006frder" = 43`, status: unsupported},
+		{name: "MessagePack array", key: query, target: orderURL, header: contentTypeHeader("application/msgpack"), body: "\x91\x2b", status: unsupported},
 	}
 }
 

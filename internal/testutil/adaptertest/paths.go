@@ -11,7 +11,7 @@ import (
 
 // RunPaths runs the cases that depend on how the router finds routes and parameters.
 func RunPaths(t *testing.T, h HTTP) {
-	quiet(t)
+	discardLogs(t)
 	for _, c := range httpCases {
 		switch c.name {
 		case "keys", "levels", "escaped paths", "trailing slash", "no route matched", "undeclared parameter":
@@ -69,7 +69,7 @@ func FuzzPath(f *testing.F, h HTTP) {
 
 // keyOfPath returns a function that reports the key that the adapter reads from a path.
 func keyOfPath(t *testing.T, h HTTP) func(path string) string {
-	locker := newRecorder(t)
+	locker := newKeyRecorder(t)
 	handler := h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}},
 		Handler: func(http.ResponseWriter, *http.Request) error { return nil }})
 	return func(path string) string {

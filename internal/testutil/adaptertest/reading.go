@@ -25,10 +25,10 @@ type Way struct {
 	Read func(r *http.Request) (string, error)
 }
 
-// wire holds the parts of a request that decide where a value is and how it is parsed.
-type wire struct{ method, path, query, contentType, cookie, body string }
+// rawRequest holds the parts of a request that decide where a value is and how it is parsed.
+type rawRequest struct{ method, path, query, contentType, cookie, body string }
 
-func (w wire) request() (*http.Request, error) {
+func (w rawRequest) request() (*http.Request, error) {
 	text := w.method + " /o/" + w.path
 	if w.query != "" {
 		text += "?" + w.query
@@ -43,8 +43,8 @@ func (w wire) request() (*http.Request, error) {
 	return http.ReadRequest(bufio.NewReader(strings.NewReader(text)))
 }
 
-// crafted are requests in which different ways of reading could find different orders.
-var crafted = []wire{
+// ambiguousRequests are requests in which different ways of reading could find different orders.
+var ambiguousRequests = []rawRequest{
 	{"POST", "7", "", "application/json", "", `{"order":"1"}`},
 	{"POST", "7", "", "application/xml", "", `{"order":"1","x":"<r><Order>42</Order></r>"}`},
 	{"POST", "7", "", "application/x-www-form-urlencoded", "", `{"order":"1","x":"&Order=42&"}`},
@@ -77,21 +77,21 @@ func multipartOf(fields ...string) string {
 }
 
 // RunReading checks with random requests that the key is what the handler reads, in every way of
-// reading, and that a request that names one order is not rejected.
+// newReadingCheck, and that a request that names one order is not rejected.
 func RunReading(t *testing.T, h HTTP) {
-	quiet(t)
-	read := reading(t, h)
-	for _, w := range crafted {
+	discardLogs(t)
+	read := newReadingCheck(t, h)
+	for _, w := range ambiguousRequests {
 		read(t, w)
 	}
 	accepted, random := map[string]int{}, rand.New(rand.NewPCG(6, 7))
 	for range 500 {
-		for _, from := range read(t, randomWire(random)) {
+		for _, from := range read(t, randomRequest(random)) {
 			accepted[from]++
 		}
 	}
 	for range 150 {
-		from, w := unambiguousWire(random)
+		from, w := unambiguousRequest(random)
 		if !slices.Contains(read(t, w), from) {
 			t.Errorf("%+v\nnames one order, but %s rejects it", w, from)
 		}
@@ -108,21 +108,21 @@ func RunReading(t *testing.T, h HTTP) {
 
 // FuzzReading checks that the key is what the handler reads.
 func FuzzReading(f *testing.F, h HTTP) {
-	for _, w := range crafted {
+	for _, w := range ambiguousRequests {
 		f.Add(w.method, w.path, w.query, w.contentType, w.cookie, w.body)
 	}
 	f.Fuzz(func(t *testing.T, method, path, query, contentType, cookie, body string) {
-		quiet(t)
-		reading(t, h)(t, wire{method, path, query, contentType, cookie, body})
+		discardLogs(t)
+		newReadingCheck(t, h)(t, rawRequest{method, path, query, contentType, cookie, body})
 	})
 }
 
 var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}
 
-// reading returns a function that sends a request to every pair of a key function and a way of
-// reading, compares key and value, and returns the key functions that admitted the request.
-func reading(t *testing.T, h HTTP) func(*testing.T, wire) []string {
-	locker := newRecorder(t)
+// newReadingCheck returns a function that sends a request to every pair of a key function and a way of
+// newReadingCheck, compares key and value, and returns the key functions that admitted the request.
+func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string {
+	locker := newKeyRecorder(t)
 	var found string
 	var failed error
 	type pair struct {
@@ -142,7 +142,7 @@ func reading(t *testing.T, h HTTP) func(*testing.T, wire) []string {
 			pairs = append(pairs, pair{from, way, h.Mount(t, routes...)})
 		}
 	}
-	return func(t *testing.T, w wire) (admitted []string) {
+	return func(t *testing.T, w rawRequest) (admitted []string) {
 		t.Helper()
 		for _, p := range pairs {
 			r, err := w.request()
@@ -163,8 +163,8 @@ func reading(t *testing.T, h HTTP) func(*testing.T, wire) []string {
 	}
 }
 
-// randomWire returns a request that may have the order anywhere, in any form, under any similar name.
-func randomWire(random *rand.Rand) wire {
+// randomRequest returns a request that may have the order anywhere, in any form, under any similar name.
+func randomRequest(random *rand.Rand) rawRequest {
 	one := func(of ...string) string { return of[random.IntN(len(of))] }
 	rarely := func(s string) string {
 		if random.IntN(4) == 0 {
@@ -194,7 +194,7 @@ func randomWire(random *rand.Rand) wire {
 		}
 		return text + "}" + rarely(one(" ", `{"order":"42"}`, "x"))
 	}
-	w := wire{method: one(methods...), path: one("42", "%342", "a+b", "a%2562", "a%62", "a%20b", "a%2Fb")}
+	w := rawRequest{method: one(methods...), path: one("42", "%342", "a+b", "a%2562", "a%62", "a%20b", "a%2Fb")}
 	w.query, w.cookie = rarely(pairs()), rarely("order="+one("42", "%342", "a+b", "%", `"42"`)+rarely("; order=1"))
 	switch random.IntN(5) {
 	case 0, 1:
@@ -220,9 +220,9 @@ func randomWire(random *rand.Rand) wire {
 	return w
 }
 
-// unambiguousWire returns a request that gives the order 42 where the key function from looks, and
+// unambiguousRequest returns a request that gives the order 42 where the key function from looks, and
 // perhaps elsewhere too, in random spellings and among unrelated fields.
-func unambiguousWire(random *rand.Rand) (from string, w wire) {
+func unambiguousRequest(random *rand.Rand) (from string, w rawRequest) {
 	one := func(of ...string) string { return of[random.IntN(len(of))] }
 	mix := func(separator, required string, optional ...string) string {
 		var parts []string
@@ -239,7 +239,7 @@ func unambiguousWire(random *rand.Rand) (from string, w wire) {
 	from = one("query", "form", "json", "cookie")
 	required := map[string]string{from: one("order=42", "%6frder=%342")}
 	pairs := []string{"order=42", "ORDER=42", "Order=", "orders=1", "sort_order=1", "note=50%", "a;b", "%zz=1", ""}
-	w = wire{method: one(methods...), path: "7", query: mix("&", required["query"], pairs...)}
+	w = rawRequest{method: one(methods...), path: "7", query: mix("&", required["query"], pairs...)}
 	w.cookie = mix("; ", "order=42", "order=42", `order="42"`, "x=1", "flag")
 
 	format := one("form", "json", "xml", "other")

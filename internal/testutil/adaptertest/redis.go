@@ -13,7 +13,7 @@ import (
 
 // RunHTTPOnRedis runs the cases of Run on a real Redis server, and then stops the server.
 func RunHTTPOnRedis(t *testing.T, h HTTP) {
-	quiet(t)
+	discardLogs(t)
 	server := redistest.Start(t)
 	rdb := server.Client()
 	a := h.adapter("HTTP/1.1")
@@ -54,7 +54,7 @@ func RunHTTPOnRedis(t *testing.T, h HTTP) {
 				if n, err := rdb.Exists(r.Context(), key).Result(); n != 1 || err != nil {
 					t.Errorf("%s: %d, %v", key, n, err)
 				}
-				return answer(w, nil)
+				return respond(w, nil)
 			}})
 		if got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); got.status != http.StatusCreated {
 			t.Errorf("%+v", got)

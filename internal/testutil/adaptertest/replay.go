@@ -18,24 +18,26 @@ var replayCases = []struct {
 	name string
 	run  func(*testing.T, Adapter)
 }{
-	{"fifty at once and fifty later get one response", oneResponse},
-	{"busy during the first", busyDuringTheFirst},
-	{"another request under the key", anotherRequest},
-	{"a failure frees the key for the next waiter", failureFrees},
+	{"fifty at once and fifty later get one response", duplicatesGetOneResponse},
+	{"busy during the first", busyDuringFirstRequest},
+	{"another request under the key", mismatchIsImmediate},
+	{"a failure frees the key for the next waiter", failureFreesKey},
 	{"a panic frees the key", replayPanics},
 	{"the work goes on when its client hangs up", continuesAfterDisconnect},
 	{"a detached handler ends with its lock, with the engine and at its deadline", detachedHandlerEnds},
 	{"a response too large to store", tooLarge},
 	{"the lock is lost, and the response is stored", storedAfterLoss},
-	{"a slow backend does not delay the response", slowStore},
+	{"a slow backend does not delay the response", slowBackend},
 	{"storing costs no extra round trip", noExtraRoundTrip},
 }
 
 const keep = time.Hour
 
-func (a Answer) again(first Answer) bool { return a.handled() && a.Replayed && a.Text == first.Text }
+func (a Answer) isReplayOf(first Answer) bool {
+	return a.handled() && a.Replayed && a.Text == first.Text
+}
 
-func oneResponse(t *testing.T, a Adapter) {
+func duplicatesGetOneResponse(t *testing.T, a Adapter) {
 	var runs atomic.Int32
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(waitTimeout)}},
 		Handle: func(context.Context, string) error {
@@ -69,7 +71,7 @@ func oneResponse(t *testing.T, a Adapter) {
 	}
 }
 
-func busyDuringTheFirst(t *testing.T, a Adapter) {
+func busyDuringFirstRequest(t *testing.T, a Adapter) {
 	running, finish := make(chan struct{}), make(chan struct{})
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep}, Handle: func(context.Context, string) error {
 		running <- struct{}{}
@@ -84,13 +86,13 @@ func busyDuringTheFirst(t *testing.T, a Adapter) {
 	}
 	close(finish)
 	answer := <-first
-	if again := call(t.Context(), "pay", "42"); !again.again(answer) {
+	if again := call(t.Context(), "pay", "42"); !again.isReplayOf(answer) {
 		t.Errorf("%+v, and then %+v", answer, again)
 	}
 }
 
 // A mismatch is reported at once, because waiting would not help.
-func anotherRequest(t *testing.T, a Adapter) {
+func mismatchIsImmediate(t *testing.T, a Adapter) {
 	running, finish := make(chan struct{}, 2), make(chan struct{})
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(core.Forever)}},
 		Handle: func(context.Context, string) error {
@@ -114,7 +116,7 @@ func anotherRequest(t *testing.T, a Adapter) {
 	wantMismatch("after")
 }
 
-func failureFrees(t *testing.T, a Adapter) {
+func failureFreesKey(t *testing.T, a Adapter) {
 	var runs, at atomic.Int32
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(waitTimeout)}},
 		Handle: func(context.Context, string) error {
@@ -233,8 +235,8 @@ func tooLarge(t *testing.T, a Adapter) {
 
 func storedAfterLoss(t *testing.T, a Adapter) {
 	locks := a.locks(t)
-	for order, most := range map[string]int{"1": 0, "2": 1} { // the response to 2 is too large to store
-		call := a.Serve(t, Service{Options: Options{Locker: locks, Replay: keep, MaxReplay: most, Acquire: []core.Option{core.WithTTL(time.Second)}},
+	for order, maxReplay := range map[string]int{"1": 0, "2": 1} { // the response to 2 is too large to store
+		call := a.Serve(t, Service{Options: Options{Locker: locks, Replay: keep, MaxReplay: maxReplay, Acquire: []core.Option{core.WithTTL(time.Second)}},
 			Handle: func(ctx context.Context, _ string) error {
 				if err := a.lose(t.Context(), locks, "order:"+order); err != nil {
 					t.Error(err)
@@ -245,25 +247,25 @@ func storedAfterLoss(t *testing.T, a Adapter) {
 		if first := call(t.Context(), "pay", order); !first.handled() {
 			t.Errorf("the response was replaced: %+v", first)
 		}
-		if again := call(t.Context(), "pay", order); most == 0 && !again.Replayed || most > 0 && again.Reason != admit.Completed {
+		if again := call(t.Context(), "pay", order); maxReplay == 0 && !again.Replayed || maxReplay > 0 && again.Reason != admit.Completed {
 			t.Errorf("order %s: %+v", order, again)
 		}
 	}
 }
 
-// stuck is a backend whose releases block until its gate is opened.
-type stuck struct {
+// blockingBackend is a backend whose releases block until its gate is opened.
+type blockingBackend struct {
 	core.Backend
 	gate
 }
 
-func (s stuck) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (s blockingBackend) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	<-s.gate
 	return s.Backend.Release(ctx, h, after)
 }
 
-func slowStore(t *testing.T, a Adapter) {
-	store := stuck{core.Local(), newGate()}
+func slowBackend(t *testing.T, a Adapter) {
+	store := blockingBackend{core.Local(), newGate()}
 	locks, err := core.New(store)
 	if err != nil {
 		t.Fatal(err)
@@ -274,7 +276,7 @@ func slowStore(t *testing.T, a Adapter) {
 	if took := time.Since(began); !first.handled() || took < 100*time.Millisecond {
 		t.Errorf("%+v after %v, want 100 ms or a little more", first, took)
 	}
-	if again := call(t.Context(), "pay", "42"); !again.again(first) {
+	if again := call(t.Context(), "pay", "42"); !again.isReplayOf(first) {
 		t.Errorf("meanwhile: %+v", again)
 	}
 	store.open()
@@ -291,24 +293,24 @@ func slowStore(t *testing.T, a Adapter) {
 	}
 }
 
-// counted is a backend that counts its calls.
-type counted struct {
+// countingBackend is a backend that counts its calls.
+type countingBackend struct {
 	core.Backend
 	roundTrips *atomic.Int32
 }
 
-func (c counted) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (c countingBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	c.roundTrips.Add(1)
 	return c.Backend.Acquire(ctx, h)
 }
 
-func (c counted) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (c countingBackend) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	c.roundTrips.Add(1)
 	return c.Backend.Release(ctx, h, after)
 }
 
 func noExtraRoundTrip(t *testing.T, a Adapter) {
-	store := counted{core.Local(), new(atomic.Int32)}
+	store := countingBackend{core.Local(), new(atomic.Int32)}
 	locks, err := core.New(store)
 	if err != nil {
 		t.Fatal(err)

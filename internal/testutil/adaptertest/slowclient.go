@@ -21,13 +21,13 @@ import (
 func RunSlow(t *testing.T, h HTTP) {
 	t.Run("silent", func(t *testing.T) { silentClient(t, h) })
 	t.Run("slow", func(t *testing.T) { slowClient(t, h) })
-	t.Run("silent after much", func(t *testing.T) { silentAfterMuch(t, h) })
-	t.Run("not reading", func(t *testing.T) { clientWhoDoesNotRead(t, h) })
+	t.Run("silent after much", func(t *testing.T) { silentAfterLargeBody(t, h) })
+	t.Run("not reading", func(t *testing.T) { clientDoesNotRead(t, h) })
 }
 
 // A client that does not read a long response keeps the order locked until the server's
 // WriteTimeout.
-func clientWhoDoesNotRead(t *testing.T, h HTTP) {
+func clientDoesNotRead(t *testing.T, h HTTP) {
 	for _, http2 := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			client := serveInMemory(t, h, &http.Server{WriteTimeout: 30 * time.Second}, http2, func(w http.ResponseWriter, _ *http.Request) {
@@ -41,7 +41,7 @@ func clientWhoDoesNotRead(t *testing.T, h HTTP) {
 				t.Fatal(err)
 			}
 			defer func() { _ = res.Body.Close() }()
-			for post42(t, client) == http.StatusConflict {
+			for postOrder(t, client) == http.StatusConflict {
 				if time.Since(began) > 31*time.Second {
 					t.Fatalf("HTTP/2 %v: the order is still locked", http2)
 				}
@@ -61,7 +61,7 @@ func silentClient(t *testing.T, h HTTP) {
 			w.WriteHeader(http.StatusBadRequest)
 		}
 	}
-	longAnswer := func(w http.ResponseWriter, r *http.Request) {
+	longResponse := func(w http.ResponseWriter, r *http.Request) {
 		var v any
 		_ = json.NewDecoder(r.Body).Decode(&v)
 		_, _ = io.WriteString(w, strings.Repeat("x", 10_000)) // over HTTP/1 the server reads the rest of the body first
@@ -83,10 +83,10 @@ func silentClient(t *testing.T, h HTTP) {
 		"Expect":                            {10, "100-continue", false, 0, readAll},
 		"the handler closes the body":       {-1, "", false, 0, closing},
 		"HTTP/2":                            {10, "", true, 0, readAll},
-		"HTTP/2, one value is read":         {-1, "", true, 0, longAnswer},
+		"HTTP/2, one value is read":         {-1, "", true, 0, longResponse},
 		"a limit of the server":             {-1, "", false, 5 * time.Second, readAll},
-		"the same, and one value is read":   {-1, "", false, 5 * time.Second, longAnswer},
-		"the same, and the handler is slow": {-1, "", false, 5 * time.Second, func(w http.ResponseWriter, r *http.Request) { time.Sleep(7 * time.Second); longAnswer(w, r) }},
+		"the same, and one value is read":   {-1, "", false, 5 * time.Second, longResponse},
+		"the same, and the handler is slow": {-1, "", false, 5 * time.Second, func(w http.ResponseWriter, r *http.Request) { time.Sleep(7 * time.Second); longResponse(w, r) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -109,7 +109,7 @@ func silentClient(t *testing.T, h HTTP) {
 				}()
 				synctest.Wait()
 				began := time.Now()
-				for post42(t, client) == http.StatusConflict {
+				for postOrder(t, client) == http.StatusConflict {
 					if time.Since(began) > 10*time.Second {
 						t.Fatal("the order is still locked after 10 s")
 					}
@@ -170,7 +170,7 @@ func slowClient(t *testing.T, h HTTP) {
 }
 
 // A large body does not buy a long silence, and a middleware's own read deadline of 2s applies.
-func silentAfterMuch(t *testing.T, h HTTP) {
+func silentAfterLargeBody(t *testing.T, h HTTP) {
 	for path, limit := range map[string]time.Duration{"/o/42": 30 * time.Second, "/o/42?limit": 2 * time.Second} {
 		for _, http2 := range []bool{false, true} {
 			synctest.Test(t, func(t *testing.T) {
@@ -195,7 +195,7 @@ func silentAfterMuch(t *testing.T, h HTTP) {
 	}
 }
 
-func post42(t *testing.T, client *http.Client) int {
+func postOrder(t *testing.T, client *http.Client) int {
 	t.Helper()
 	res, err := client.Post("http://shop/o/42", "text/plain", nil)
 	if err != nil {
@@ -213,10 +213,10 @@ func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handle
 	protocols.SetHTTP1(!http2)
 	protocols.SetUnencryptedHTTP2(http2)
 	server.Protocols = &protocols
-	server.Handler = readingFirst(h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:order", Key: byParam("order"),
+	server.Handler = outerBodyReader(h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:order", Key: byParam("order"),
 		Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}},
 		Handler: func(w http.ResponseWriter, r *http.Request) error { handler(w, r); return nil }}))
-	listener := &pipes{conns: make(chan net.Conn), closed: make(chan struct{})}
+	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	go func() { _ = server.Serve(listener) }()
 	transport := &http.Transport{Protocols: &protocols, ExpectContinueTimeout: time.Hour,
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return listener.dial() }}
@@ -228,9 +228,9 @@ func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handle
 	return &http.Client{Transport: transport}
 }
 
-// readingFirst is a middleware that reads the body or sets a read deadline if the query asks for
+// outerBodyReader is a middleware that reads the body or sets a read deadline if the query asks for
 // it.
-func readingFirst(next http.Handler) http.Handler {
+func outerBodyReader(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("buffer") {
 			content, _ := io.ReadAll(r.Body)
@@ -243,14 +243,14 @@ func readingFirst(next http.Handler) http.Handler {
 	})
 }
 
-// pipes is a listener whose connections are pipes.
-type pipes struct {
+// pipeListener is a listener whose connections are pipes.
+type pipeListener struct {
 	conns  chan net.Conn
 	closed chan struct{}
 	once   sync.Once
 }
 
-func (p *pipes) dial() (net.Conn, error) {
+func (p *pipeListener) dial() (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	select {
 	case p.conns <- theirs:
@@ -260,7 +260,7 @@ func (p *pipes) dial() (net.Conn, error) {
 	}
 }
 
-func (p *pipes) Accept() (net.Conn, error) {
+func (p *pipeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-p.conns:
 		return c, nil
@@ -269,9 +269,9 @@ func (p *pipes) Accept() (net.Conn, error) {
 	}
 }
 
-func (p *pipes) Close() error {
+func (p *pipeListener) Close() error {
 	p.once.Do(func() { close(p.closed) })
 	return nil
 }
 
-func (*pipes) Addr() net.Addr { return &net.TCPAddr{} }
+func (*pipeListener) Addr() net.Addr { return &net.TCPAddr{} }
