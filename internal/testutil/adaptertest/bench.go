@@ -14,7 +14,6 @@ import (
 // bare is a service with the route POST /orders/:order/pay, whose handler sets a status. locked
 // returns the same service with the adapter.
 func BenchmarkOverhead(b *testing.B, bare http.Handler, locked func(o Options) http.Handler) {
-	nothing := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, nil })
 	local, err := core.New(core.Local())
 	if err != nil {
 		b.Fatal(err)
@@ -31,8 +30,8 @@ func BenchmarkOverhead(b *testing.B, bare http.Handler, locked func(o Options) h
 		order   string
 	}{
 		{"bare", bare, "42"},
-		{"no-op locker", locked(Options{Locker: nothing}), "42"},
-		{"no-op locker, cooldown", locked(Options{Locker: nothing, Cooldown: time.Second}), "42"},
+		{"no-op locker", locked(Options{Locker: noOpLocker}), "42"},
+		{"no-op locker, cooldown", locked(Options{Locker: noOpLocker, Cooldown: time.Second}), "42"},
 		{"local", locked(Options{Locker: local}), "42"},
 		{"refused", locked(Options{Locker: local}), "43"},
 	} {

@@ -417,9 +417,8 @@ func waiterIsServed(t *testing.T, a Adapter) {
 }
 
 func noLease(t *testing.T, a Adapter) {
-	nothing := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, nil })
 	call := a.Serve(t, Service{
-		Options: Options{Locker: nothing, Cooldown: time.Second, RefuseDegraded: true},
+		Options: Options{Locker: noOpLocker, Cooldown: time.Second, RefuseDegraded: true},
 		Handle: func(ctx context.Context, _ string) error {
 			if ctx.Done() == nil {
 				return errors.New("not the context of the call")

@@ -36,6 +36,9 @@ func RefusingLocker(err error) core.Locker {
 	return core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, err })
 }
 
+// noOpLocker admits every request without a lock.
+var noOpLocker = RefusingLocker(nil)
+
 // RecordingLocker returns a Locker that stores the last key in *key, and takes no lock.
 func RecordingLocker(key *string) core.Locker {
 	return core.LockerFunc(func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) {

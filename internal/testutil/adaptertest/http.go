@@ -143,7 +143,13 @@ func from(what string, name string) Key { return Key{From: what, Name: name} }
 // RunHTTP runs all cases, those of Run among them, over HTTP/1.1 and HTTP/2.
 func RunHTTP(t *testing.T, h HTTP) {
 	discardLogs(t)
-	for _, proto := range []string{"HTTP/1.1", "HTTP/2.0"} {
+
+	protos := []string{"HTTP/1.1", "HTTP/2.0"}
+	if h.Buffered {
+		protos = protos[:1] // the framework would get the same requests again
+	}
+
+	for _, proto := range protos {
 		t.Run(strings.ReplaceAll(proto, "/", ""), func(t *testing.T) {
 			Run(t, h.adapter(proto))
 			for _, c := range httpCases {
@@ -222,22 +228,30 @@ func start(t *testing.T, proto string, handler http.Handler) *service {
 	}))
 	logged := &safeBuffer{}
 	server.Config.ErrorLog = log.New(logged, "", 0)
-	if proto == "HTTP/2.0" {
-		server.EnableHTTP2 = true
-		server.StartTLS()
-	} else {
-		server.Start()
-	}
+
+	// HTTP/2 runs without TLS, whose handshakes would take most of the suite's time.
+	protocols := onlyProtocol(proto == "HTTP/2.0")
+	server.Config.Protocols = protocols
+	server.Start()
 	t.Cleanup(func() {
 		server.Close()
 		if text := logged.String(); strings.Contains(text, "WriteHeader") {
 			t.Errorf("the server logged: %s", text)
 		}
 	})
+
 	client := server.Client()
+	client.Transport.(*http.Transport).Protocols = protocols
 	client.Timeout = 2 * waitTimeout
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &service{url: server.URL, client: client}
+}
+
+func onlyProtocol(http2 bool) *http.Protocols {
+	protocols := new(http.Protocols)
+	protocols.SetHTTP1(!http2)
+	protocols.SetUnencryptedHTTP2(http2)
+	return protocols
 }
 
 // reply is a response as the client received it.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"mime/multipart"
@@ -112,7 +113,7 @@ var (
 func undeclaredParam(t *testing.T, h HTTP, proto string) {
 	locker := newKeyRecorder(t)
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("orderID"), Options: HTTPOptions{Options: Options{Locker: locker}}})
-	logged := captureLog(t)
+	logged := CaptureLog(t)
 	got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil)
 	if got.status != http.StatusInternalServerError || len(locker.take()) != 0 {
 		t.Errorf("%+v, want 500", got)
@@ -360,7 +361,7 @@ func problemResponses(t *testing.T, h HTTP, proto string) {
 		{"misuse", RefusingLocker(errors.Join(core.ErrConflict, secret)), byParam("id"), 500, "Internal", "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			captureLog(t)
+			CaptureLog(t)
 			service := h.start(t, proto, Route{Path: "/o/:id", Key: c.key, Options: HTTPOptions{Options: Options{Locker: c.locker}}})
 			got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil)
 			if got.status != c.status || got.header.Get("Retry-After") != c.retry {
@@ -543,8 +544,8 @@ func discardLogs(t *testing.T) {
 	t.Cleanup(func() { slog.SetDefault(before) })
 }
 
-// captureLog returns what is logged from now on.
-func captureLog(t *testing.T) *safeBuffer {
+// CaptureLog returns what is logged from now on.
+func CaptureLog(t *testing.T) fmt.Stringer {
 	before, b := slog.Default(), &safeBuffer{}
 	slog.SetDefault(slog.New(slog.NewTextHandler(b, nil)))
 	t.Cleanup(func() { slog.SetDefault(before) })

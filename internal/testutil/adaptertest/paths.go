@@ -69,7 +69,7 @@ func FuzzPath(f *testing.F, h HTTP) {
 
 // keyOfPath returns a function that reports the key that the adapter reads from a path.
 func keyOfPath(t *testing.T, h HTTP) func(path string) string {
-	locker := newKeyRecorder(t)
+	locker := &keyRecorder{Locker: noOpLocker}
 	handler := h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}},
 		Handler: func(http.ResponseWriter, *http.Request) error { return nil }})
 	return func(path string) string {

@@ -40,7 +40,7 @@ func (w rawRequest) request() (*http.Request, error) {
 		}
 	}
 	text += fmt.Sprintf("Order: 7\r\nContent-Length: %d\r\n\r\n%s", len(w.body), w.body)
-	return http.ReadRequest(bufio.NewReader(strings.NewReader(text)))
+	return http.ReadRequest(bufio.NewReaderSize(strings.NewReader(text), len(text)))
 }
 
 // ambiguousRequests are requests in which different ways of reading could find different orders.
@@ -122,7 +122,7 @@ var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}
 // newReadingCheck returns a function that sends a request to every pair of a key function and a way of
 // newReadingCheck, compares key and value, and returns the key functions that admitted the request.
 func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string {
-	locker := newKeyRecorder(t)
+	locker := &keyRecorder{Locker: noOpLocker}
 	var found string
 	var failed error
 	type pair struct {
@@ -144,7 +144,12 @@ func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string
 	}
 	return func(t *testing.T, w rawRequest) (admitted []string) {
 		t.Helper()
+		rejectedBy := map[string]bool{}
 		for _, p := range pairs {
+			if rejectedBy[p.from] {
+				continue // no handler runs, however it would read
+			}
+
 			r, err := w.request()
 			if err != nil {
 				return nil
@@ -152,6 +157,7 @@ func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string
 			p.service.ServeHTTP(httptest.NewRecorder(), r)
 			keys := locker.take()
 			if len(keys) == 0 {
+				rejectedBy[p.from] = true
 				continue
 			}
 			admitted = append(admitted, p.from)

@@ -190,37 +190,56 @@ func continuesAfterDisconnect(t *testing.T, a Adapter) {
 }
 
 func detachedHandlerEnds(t *testing.T, a Adapter) {
-	for _, c := range []struct {
-		name     string
-		deadline time.Duration
-		end      func(locks *core.Locks) error
-		cause    error
-	}{
-		{"lock", 0, func(locks *core.Locks) error { return a.lose(t.Context(), locks, "order:42") }, core.ErrLost},
-		{"engine", 0, func(locks *core.Locks) error { go locks.Close(t.Context()); return nil }, core.ErrClosed},
-		{"deadline", 500 * time.Millisecond, func(*core.Locks) error { return nil }, context.DeadlineExceeded},
-	} {
-		t.Run(c.name, func(t *testing.T) {
-			locks := a.locks(t)
-			causes := make(chan error, 1)
-			call := a.Serve(t, Service{Deadline: c.deadline, Options: Options{Locker: locks, Replay: keep, Acquire: []core.Option{core.WithTTL(time.Second)}},
-				Handle: func(ctx context.Context, _ string) error {
-					if err := c.end(locks); err != nil {
-						t.Error(err)
-					}
-					select {
-					case <-ctx.Done():
-					case <-time.After(waitTimeout):
-					}
-					causes <- context.Cause(ctx)
-					return ErrFailed
-				}})
-			call(t.Context(), "pay", "42")
-			if cause := <-causes; !errors.Is(cause, c.cause) {
-				t.Errorf("the context ended with %v, want %v", cause, c.cause)
+	// causeAfter returns why the handler's context ended after end, or nil if no handler ran.
+	causeAfter := func(t *testing.T, deadline time.Duration, end func(*core.Locks) error) error {
+		locks := a.locks(t)
+		causes := make(chan error, 1)
+		options := Options{Locker: locks, Replay: keep, Acquire: []core.Option{core.WithTTL(time.Second)}}
+		if deadline > 0 {
+			options.Acquire = nil
+		}
+		call := a.Serve(t, Service{Deadline: deadline, Options: options, Handle: func(ctx context.Context, _ string) error {
+			if err := end(locks); err != nil {
+				t.Error(err)
 			}
-		})
+			select {
+			case <-ctx.Done():
+			case <-time.After(waitTimeout):
+			}
+			causes <- context.Cause(ctx)
+			return ErrFailed
+		}})
+
+		call(t.Context(), "pay", "42")
+		select {
+		case cause := <-causes:
+			return cause
+		default:
+			return nil
+		}
 	}
+	wantCause := func(t *testing.T, got, want error) {
+		if !errors.Is(got, want) {
+			t.Errorf("the context ended with %v, want %v", got, want)
+		}
+	}
+
+	t.Run("lock", func(t *testing.T) {
+		lose := func(locks *core.Locks) error { return a.lose(t.Context(), locks, "order:42") }
+		wantCause(t, causeAfter(t, 0, lose), core.ErrLost)
+	})
+	t.Run("engine", func(t *testing.T) {
+		closeLocks := func(locks *core.Locks) error { go locks.Close(t.Context()); return nil }
+		wantCause(t, causeAfter(t, 0, closeLocks), core.ErrClosed)
+	})
+	t.Run("deadline", func(t *testing.T) {
+		// On a loaded machine a short deadline may pass before the handler has started.
+		var cause error
+		for deadline := 50 * time.Millisecond; cause == nil && deadline < waitTimeout; deadline *= 2 {
+			cause = causeAfter(t, deadline, func(*core.Locks) error { return nil })
+		}
+		wantCause(t, cause, context.DeadlineExceeded)
+	})
 }
 
 func tooLarge(t *testing.T, a Adapter) {
@@ -318,7 +337,11 @@ func noExtraRoundTrip(t *testing.T, a Adapter) {
 	call := a.Serve(t, Service{Options: Options{Locker: locks, Replay: keep}, Handle: succeed})
 	for i, want := range []int32{2, 1, 1} { // the lock is acquired and released, then only looked up
 		before := store.roundTrips.Load()
-		if answer := call(t.Context(), "pay", "42"); !answer.handled() || store.roundTrips.Load()-before != want {
+		answer := call(t.Context(), "pay", "42")
+
+		// On a loaded machine the response may overtake the release.
+		eventually(t, "the round trips", func() bool { return store.roundTrips.Load()-before >= want })
+		if !answer.handled() || store.roundTrips.Load()-before != want {
 			t.Errorf("request %d: %+v in %d round trips, want %d", i+1, answer, store.roundTrips.Load()-before, want)
 		}
 	}

@@ -209,16 +209,13 @@ func postOrder(t *testing.T, client *http.Client) int {
 // client.
 func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handler http.HandlerFunc) *http.Client {
 	t.Helper()
-	var protocols http.Protocols
-	protocols.SetHTTP1(!http2)
-	protocols.SetUnencryptedHTTP2(http2)
-	server.Protocols = &protocols
+	server.Protocols = onlyProtocol(http2)
 	server.Handler = outerBodyReader(h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:order", Key: byParam("order"),
 		Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}},
 		Handler: func(w http.ResponseWriter, r *http.Request) error { handler(w, r); return nil }}))
 	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	go func() { _ = server.Serve(listener) }()
-	transport := &http.Transport{Protocols: &protocols, ExpectContinueTimeout: time.Hour,
+	transport := &http.Transport{Protocols: server.Protocols, ExpectContinueTimeout: time.Hour,
 		DialContext: func(context.Context, string, string) (net.Conn, error) { return listener.dial() }}
 	t.Cleanup(func() {
 		transport.CloseIdleConnections()
