@@ -191,6 +191,73 @@ func TestRefusalOf_KeyFunctionError(t *testing.T) {
 	}
 }
 
+// A handler that calls a key function itself gives the same response as the middleware.
+func TestRefusalOf_AgreesWithTheMiddleware(t *testing.T) {
+	fails := func(err error) httplock.KeyFunc { return func(*http.Request) (string, error) { return "", err } }
+	cookie := func(r *http.Request) (string, error) { _, err := r.Cookie("cart"); return "", err }
+	file := func(r *http.Request) (string, error) { _, _, err := r.FormFile("invoice"); return "", err }
+	unknown := fails(errors.New("nobody is logged in"))
+
+	for name, c := range map[string]struct {
+		key               httplock.KeyFunc
+		contentType, body string
+		want              int
+	}{
+		"Param":             {key: httplock.Param("id"), want: 400},
+		"URLParam":          {key: httplock.URLParam("id", (*http.Request).PathValue), want: 400},
+		"Header":            {key: httplock.Header("K"), want: 400},
+		"Cookie":            {key: httplock.Cookie("cart"), want: 400},
+		"Query":             {key: httplock.Query("order"), want: 400},
+		"Form":              {key: httplock.Form("order"), contentType: "text/plain", body: "x", want: 415},
+		"JSON":              {key: httplock.JSON("order"), body: "{", want: 400},
+		"JSONHash":          {key: httplock.JSONHash(), body: "{", want: 400},
+		"BodyHash":          {key: httplock.BodyHash(), body: strings.Repeat("x", 1<<20+1), want: 413},
+		"Int":               {key: httplock.Int(httplock.Query("q")), want: 400},
+		"UUID":              {key: httplock.UUID(httplock.Query("q")), want: 400},
+		"Int of a custom":   {key: httplock.Int(func(*http.Request) (string, error) { return "x", nil }), want: 400},
+		"UUID of a custom":  {key: httplock.UUID(unknown), want: 400},
+		"Named":             {key: httplock.Named("user", unknown), want: 400},
+		"Join":              {key: httplock.Join(httplock.Query("q"), unknown), want: 400},
+		"ErrInvalidKey":     {key: fails(fmt.Errorf("no user: %w", core.ErrInvalidKey)), want: 400},
+		"no cookie":         {key: cookie, want: 400},
+		"no multipart form": {key: file, want: 400},
+		"no boundary":       {key: file, contentType: "multipart/form-data", want: 400},
+		"no file":           {key: file, contentType: "multipart/form-data; boundary=b", body: "--b--\r\n", want: 400},
+		"MaxBytesReader":    {key: fails(&http.MaxBytesError{Limit: 10}), want: 400},
+	} {
+		request := func() *http.Request {
+			r := httptest.NewRequest(http.MethodPost, "/?q=x", strings.NewReader(c.body))
+			r.Pattern = "POST /{id...}"
+			r.Header.Set("Content-Type", c.contentType)
+			return r
+		}
+
+		direct, middleware := httptest.NewRecorder(), httptest.NewRecorder()
+		_, err := c.key(request())
+		httplock.RefusalOf(t.Context(), err).Write(direct)
+		httplock.By(c.key)(ok).ServeHTTP(middleware, request())
+
+		if direct.Code != c.want || middleware.Code != c.want {
+			t.Errorf("%s: RefusalOf gives %s and the middleware %s, want %d", name, direct.Body, middleware.Body, c.want)
+		}
+	}
+}
+
+func TestReplay_BrokenFormParsedByOuterMiddleware(t *testing.T) {
+	const part = "--b\r\nContent-Disposition: form-data; name=\"order\"\r\n\r\n42"
+	for _, key := range []httplock.KeyFunc{httplock.Query("key"), httplock.Form("order"), httplock.BodyHash()} {
+		r := httptest.NewRequest(http.MethodPost, "/?key=1", strings.NewReader(part))
+		r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
+		r.FormValue("csrf")
+
+		w := httptest.NewRecorder()
+		httplock.By(key, httplock.WithLocker(locktest.New(t)), httplock.WithReplay(time.Hour))(ok).ServeHTTP(w, r)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "multipart form is incomplete") {
+			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	}
+}
+
 func TestRefusalOf(t *testing.T) {
 	for err, want := range map[error]int{
 		core.ErrUnavailable: 503, core.ErrNotAcquired: 409, core.ErrInvalidKey: 400, errors.New("?"): 500,

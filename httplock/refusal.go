@@ -93,11 +93,17 @@ func (r *Refusal) MarshalJSON() ([]byte, error) {
 // the core API or package sqllock, and ctx is the request's context. It logs outages and programming
 // errors.
 //
-// It knows the errors of core and of this package's key functions, and sqllock.ErrMismatch. Any other
-// error is a 500, so use [RefusalOfKey] for the error of a custom [KeyFunc].
+// It knows the errors of core and of this package's key functions, and sqllock.ErrMismatch. The error
+// of a custom [KeyFunc] is a 400 if it wraps [core.ErrInvalidKey] or an error of net/http about the
+// request, such as [http.ErrNoCookie], or if the function is inside [Named], [Join], [Int] or [UUID].
+// Any other error might as well be the server's, and is a 500; see [RefusalOfKey].
 func RefusalOf(ctx context.Context, err error) *Refusal {
 	var rejection *admit.Rejection
-	if !errors.As(err, &rejection) {
+	switch {
+	case errors.As(err, &rejection):
+	case isRequestError(err):
+		rejection = new(admit.Guard).RefuseKey(ctx, err)
+	default:
 		rejection = new(admit.Guard).Refuse(ctx, err)
 	}
 
@@ -112,6 +118,18 @@ func RefusalOf(ctx context.Context, err error) *Refusal {
 		r.Detail = text
 	}
 	return &r
+}
+
+// isRequestError reports whether net/http has found that the request lacks what was asked of it.
+func isRequestError(err error) bool {
+	for _, target := range []error{http.ErrNoCookie, http.ErrMissingFile, http.ErrNotMultipart, http.ErrMissingBoundary} {
+		if errors.Is(err, target) {
+			return true
+		}
+	}
+
+	var tooLarge *http.MaxBytesError
+	return errors.As(err, &tooLarge)
 }
 
 // RefusalOfKey returns the response that the middleware would give for any error of a [KeyFunc]. That

@@ -50,7 +50,7 @@ func Body(r *http.Request) ([]byte, error) {
 	body := given(r)
 	switch {
 	case body.isIncomplete:
-		return nil, errBodyConsumed
+		return nil, explainConsumed(r)
 	case int64(len(body.data)) > scope.limit:
 		return nil, admit.TooLargeBody(scope.limit, nil)
 	}

@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"io"
+	"net/http"
 	"reflect"
 
 	"github.com/latchkit/latchkit/internal/admit"
@@ -15,6 +16,18 @@ var errBodyConsumed = &admit.KeyError{
 	Reason: admit.Misuse,
 	Text: "the request body was already read by an outer middleware or a key function and not put back; " +
 		"restore r.Body there (in gin, use ShouldBindBodyWith), or move the lock before that middleware",
+}
+
+var errFormBroken = admit.Invalid("the multipart form is incomplete, too large or does not match its boundary", errBodyConsumed)
+
+// explainConsumed returns the error for a request whose body is gone. That is the client's fault if
+// an outer middleware has read the body in a failed attempt to parse it.
+func explainConsumed(r *http.Request) error {
+	// ParseMultipartForm sets PostForm first, and MultipartForm only if it succeeds.
+	if formatOf(r) == formatMultipart && r.PostForm != nil && r.MultipartForm == nil {
+		return errFormBroken
+	}
+	return errBodyConsumed
 }
 
 // isRemainder reports whether data, which is all that was read from body, is only what another
