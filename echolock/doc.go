@@ -35,7 +35,7 @@
 //
 // # The Timeout middleware
 //
-// Use echo's ContextTimeout instead of its deprecated Timeout, which recycles the context while the
-// handler is still running. The lock leaves such a context alone, but a handler that uses it reads
-// and writes another request.
+// Prefer echo's ContextTimeout to its deprecated Timeout, which recycles the context while the handler
+// is still running. Behind Timeout the lock gives the handler a copy of the context, so a late response
+// is still stored. It cannot copy a context of your own type.
 package echolock

@@ -66,6 +66,6 @@ func (x *exchange) Detach() {
 
 // isRecycled reports whether a timeout middleware has let echo reuse the context.
 func (x *exchange) isRecycled() bool {
-	return web.HasTimedOutWithin("github.com/labstack/echo", x.outerWriter, x.outer) ||
+	return web.HasTimedOutWithin(echoPath, x.outerWriter, x.outer) ||
 		web.IsRecycled(x.outer, x.c.Request)
 }

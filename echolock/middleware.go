@@ -56,18 +56,25 @@ func (m *middleware) wrap(next echo.HandlerFunc) echo.HandlerFunc {
 			return next(c)
 		}
 
-		x := &exchange{middleware: m, c: c, next: next, outer: c.Request(), response: c.Response()}
-		x.outerWriter = x.response.Writer
-
-		rejection := m.Serve(x.outerWriter, x.outer, x)
-		switch {
-		case rejection == nil:
-			return x.err
-		case x.isRecycled():
-			return httplock.RefusalOf(x.outer.Context(), rejection) // the timeout has responded
-		default:
-			return m.refuse(c, rejection)
+		if needsOwnContext(c) {
+			return withOwnContext(c, func(own echo.Context) error { return m.serve(own, next) })
 		}
+		return m.serve(c, next)
+	}
+}
+
+func (m *middleware) serve(c echo.Context, next echo.HandlerFunc) error {
+	x := &exchange{middleware: m, c: c, next: next, outer: c.Request(), response: c.Response()}
+	x.outerWriter = x.response.Writer
+
+	rejection := m.Serve(x.outerWriter, x.outer, x)
+	switch {
+	case rejection == nil:
+		return x.err
+	case x.isRecycled():
+		return httplock.RefusalOf(x.outer.Context(), rejection) // the timeout has responded
+	default:
+		return m.refuse(c, rejection)
 	}
 }
 

@@ -3,6 +3,7 @@ package stacks_test
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -23,62 +24,162 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
+//nolint:staticcheck // deprecated, but services still use it
+var echoTimeout = middleware.TimeoutWithConfig(middleware.TimeoutConfig{Timeout: longTimeout})
+
 // echo's Timeout returns while the lock is still at work, and echo gives the context to another user.
 func TestEchoTimeout_RecycledContextIsNotTouched(t *testing.T) {
 	for _, stage := range []string{"waiting", "running", "running under two locks"} {
-		t.Run(stage, func(t *testing.T) {
-			reached, resume, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
-			pause := func() {
-				close(reached)
-				<-resume
-			}
+		t.Run(stage, func(t *testing.T) { testRecycledContext(t, stage, false) })
+		t.Run(stage+" with a custom context", func(t *testing.T) { testRecycledContext(t, stage, true) })
+	}
+}
 
-			locks := locktest.New(t)
-			locker := echolock.WithLocker(core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
-				if stage == "waiting" {
-					pause()
-				}
-				return locks.Acquire(ctx, key, opts...)
-			}))
-			success := echolock.WithSuccess(func(echo.Context, error) bool {
-				t.Error("WithSuccess got a recycled context")
-				return true
-			})
+func testRecycledContext(t *testing.T, stage string, hasCustomContext bool) {
+	reached, resume, finished := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	pause := func() {
+		close(reached)
+		<-resume
+	}
 
-			locked := echolock.By(echolock.Query("order"), locker, success)(func(echo.Context) error { pause(); return nil })
-			if stage == "running under two locks" {
-				locked = echolock.By(echolock.Query("key"), locker, echolock.WithReplay(time.Hour))(locked)
-			}
-			//nolint:staticcheck // services still use it
-			handler := middleware.TimeoutWithConfig(middleware.TimeoutConfig{Timeout: longTimeout})(func(c echo.Context) error {
-				defer close(finished)
-				_ = locked(c)
-				return nil
-			})
+	locks := locktest.New(t)
+	locker := echolock.WithLocker(core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
+		if stage == "waiting" {
+			pause()
+		}
+		return locks.Acquire(ctx, key, opts...)
+	}))
+	success := echolock.WithSuccess(func(c echo.Context, _ error) bool {
+		if c.QueryParam("order") != "1" {
+			t.Error("WithSuccess got a recycled context")
+		}
+		return true
+	})
 
-			// Timeout gives up in the same way when its time is over and when the client leaves.
-			ctx, giveUp := context.WithCancel(t.Context())
-			go func() {
-				<-reached
+	locked := echolock.By(echolock.Query("order"), locker, success)(func(echo.Context) error { pause(); return nil })
+	if stage == "running under two locks" {
+		locked = echolock.By(echolock.Query("key"), locker, echolock.WithReplay(time.Hour))(locked)
+	}
+	handler := echoTimeout(func(c echo.Context) error {
+		defer close(finished)
+		if hasCustomContext {
+			c = struct{ echo.Context }{c}
+		}
+		_ = locked(c)
+		return nil
+	})
+
+	// Timeout gives up in the same way when its time is over and when the client leaves.
+	ctx, giveUp := context.WithCancel(t.Context())
+	go func() {
+		<-reached
+		giveUp()
+	}()
+	e := echo.New()
+	e.POST("/pay", handler)
+	c := e.NewContext(httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay?order=1&key=1", nil), httptest.NewRecorder())
+	c.SetPath("/pay")
+	if err := handler(c); err != nil {
+		t.Fatal(err)
+	}
+
+	// Timeout itself resets the writer after a disconnect, so only the request is compared.
+	other, w := httptest.NewRequest(http.MethodPost, "/pay?order=2", nil), httptest.NewRecorder()
+	c.Reset(other, w)
+	close(resume)
+	await(t, finished, "the lock")
+	if c.Request() != other || c.Response().Committed || len(w.Header()) > 0 {
+		t.Errorf("the other user has the request %v, and the response %d %v", c.Request().URL, w.Code, w.Header())
+	}
+}
+
+// The handler responds after the timeout, when echo has given its context to another user.
+func TestEchoTimeout_LateResponseIsReplayed(t *testing.T) {
+	for status, wantRuns := range map[int]int{http.StatusCreated: 1, http.StatusBadGateway: 2} {
+		ctx, giveUp := context.WithCancel(t.Context())
+		recycled, finished := make(chan struct{}), make(chan struct{}, 2)
+		runs := 0
+
+		locker := echolock.WithLocker(locktest.New(t, core.WithWait(longTimeout)))
+		locked := echolock.By(echolock.Query("key"), locker, echolock.WithReplay(time.Hour))(
+			echolock.ByParam("order", locker)(func(c echo.Context) error {
+				runs++
 				giveUp()
-			}()
-			e := echo.New()
-			e.POST("/pay", handler)
-			c := e.NewContext(httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay?order=1&key=1", nil), httptest.NewRecorder())
-			c.SetPath("/pay")
-			if err := handler(c); err != nil {
-				t.Fatal(err)
-			}
-
-			// Timeout itself resets the writer after a disconnect, so only the request is compared.
-			other, w := httptest.NewRequest(http.MethodPost, "/pay?order=2", nil), httptest.NewRecorder()
-			c.Reset(other, w)
-			close(resume)
-			await(t, finished, "the lock")
-			if c.Request() != other || c.Response().Committed || len(w.Header()) > 0 {
-				t.Errorf("the other user has the request %v, and the response %d %v", c.Request().URL, w.Code, w.Header())
-			}
+				<-recycled
+				return c.String(status, fmt.Sprint(c.Get("user"), " paid ", c.Param("order"), " by ", c.QueryParam("key")))
+			}))
+		handler := echoTimeout(func(c echo.Context) error {
+			defer func() { finished <- struct{}{} }()
+			c.Set("user", "ann")
+			return locked(c)
 		})
+
+		e := echo.New()
+		e.POST("/pay/:order", handler)
+		c := e.NewContext(httptest.NewRequestWithContext(ctx, http.MethodPost, "/pay/42?key=k", nil), httptest.NewRecorder())
+		e.Router().Find(http.MethodPost, "/pay/42", c)
+		if err := handler(c); err != nil {
+			t.Fatal(err)
+		}
+
+		other := httptest.NewRecorder()
+		c.Reset(httptest.NewRequest(http.MethodPost, "/pay/7?key=other", nil), other)
+		close(recycled)
+		await(t, finished, "the handler")
+		if other.Body.Len() > 0 || len(other.Header()) > 0 || c.Get("user") != nil {
+			t.Errorf("the other user got %v %q, as %v", other.Header(), other.Body, c.Get("user"))
+		}
+
+		retry := adaptertest.Post(e, "/pay/42?key=k", "")
+		if runs != wantRuns || retry.Code != status || retry.Body.String() != "ann paid 42 by k" {
+			t.Errorf("the retry got %d %q after %d runs, want %d after %d", retry.Code, retry.Body, runs, status, wantRuns)
+		}
+	}
+}
+
+func TestEchoTimeout_OuterMiddlewareSeesWhatTheHandlerDid(t *testing.T) {
+	e := echo.New()
+	var logged string
+	e.Use(echoTimeout, func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c echo.Context) error {
+			c.Response().Before(func() { c.Response().Header().Set("X-Session", "saved") })
+			c.QueryParams().Set("currency", "EUR")
+			err := next(c)
+			_, isLocked := echolock.Lease(c)
+			logged = fmt.Sprintln(c.Response().Status, c.Response().Size, c.Get("receipt"), isLocked)
+			return err
+		}
+	})
+	e.POST("/pay/:order", func(c echo.Context) error {
+		c.Set("receipt", 7)
+		return c.String(http.StatusCreated, c.QueryParam("currency"))
+	}, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
+
+	w := adaptertest.Post(e, "/pay/42", "")
+	if logged != "201 3 7 false\n" || w.Body.String() != "EUR" || w.Header().Get("X-Session") != "saved" {
+		t.Errorf("logged %q, responded %d %v %q", logged, w.Code, w.Header(), w.Body)
+	}
+}
+
+// A shorter deadline inside the Timeout ends the handler's context, but the client is still waiting.
+func TestEchoTimeout_ResponseAfterAnInnerDeadline(t *testing.T) {
+	e := echo.New()
+	var end context.CancelFunc
+	e.Use(echoTimeout, func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c echo.Context) error {
+			var ctx context.Context
+			ctx, end = context.WithCancel(c.Request().Context())
+			c.SetRequest(c.Request().WithContext(ctx))
+			return next(c)
+		}
+	})
+	e.POST("/pay/:order", func(c echo.Context) error {
+		end()
+		return c.String(http.StatusGatewayTimeout, "too slow")
+	}, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
+
+	if w := adaptertest.Post(e, "/pay/42", ""); w.Code != http.StatusGatewayTimeout || w.Body.String() != "too slow" {
+		t.Errorf("%d %q", w.Code, w.Body)
 	}
 }
 

@@ -29,14 +29,15 @@ func IsRecycled(r *http.Request, current func() *http.Request) bool {
 	return now.URL != r.URL && admit.RequestContext(now.Context()).Done() != ctx.Done()
 }
 
-// HasTimedOutWithin reports whether w belongs to an [http.TimeoutHandler] that has given up on r, and
-// that runs as a middleware of the framework with the given import path. The framework may then
-// reuse its context at any moment, so even reading it would be a data race.
+// HasTimedOutWithin reports whether the timeout that [HasTimeoutWithin] finds has given up on r. The
+// framework may then reuse its context at any moment, so even reading it would be a data race.
 func HasTimedOutWithin(framework string, w http.ResponseWriter, r *http.Request) bool {
-	if admit.RequestContext(r.Context()).Err() == nil {
-		return false
-	}
+	return admit.RequestContext(r.Context()).Err() != nil && HasTimeoutWithin(framework, w)
+}
 
+// HasTimeoutWithin reports whether w belongs to an [http.TimeoutHandler] that runs as a middleware of
+// the framework with the given import path.
+func HasTimeoutWithin(framework string, w http.ResponseWriter) bool {
 	for ; w != nil; w = unwrap(w) {
 		if reflect.TypeOf(w).String() != "*http.timeoutWriter" {
 			continue
