@@ -7,6 +7,8 @@ import (
 	"mime"
 	"mime/multipart"
 	"net/http"
+	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -40,14 +42,20 @@ func (r *request) loadWholeBody() error {
 		return r.bodyErr
 	}
 
-	if r.c.Request().IsBodyStream() {
+	// An outer middleware that has asked for a form value has used up a streamed multipart body.
+	isStream, state := r.c.Request().IsBodyStream(), r.formState()
+	if isStream && state == formBroken {
+		r.PostForm = url.Values{} // as net/http leaves it, so that web names the cause
+	}
+	if isStream && state != formParsed {
 		if err := r.bufferStream(); err != nil {
 			return err
 		}
 	}
 
-	// fasthttp parses a multipart body before any handler runs, and keeps only the result.
-	if r.isMultipart() && !r.c.App().Config().DisablePreParseMultipartForm {
+	// By default fasthttp parses a multipart body before any handler runs, and keeps only the result.
+	isPreParsed := r.isMultipart() && !r.c.App().Config().DisablePreParseMultipartForm
+	if isPreParsed || isStream && state == formParsed {
 		if err := r.loadParsedForm(); err != nil {
 			return err
 		}
@@ -91,6 +99,36 @@ func (r *request) isMultipart() bool {
 	return r.Body != nil && strings.HasPrefix(strings.ToLower(r.Header.Get(fiber.HeaderContentType)), fiber.MIMEMultipartForm)
 }
 
+// formState says whether fasthttp has parsed a multipart body.
+type formState uint8
+
+const (
+	formUnread formState = iota
+	formParsed
+	formBroken
+)
+
+// formState looks at fasthttp's private fields, because asking for the form would parse it.
+// TestReplay_StreamedFormParsedByOuterMiddleware notices if a release renames them.
+func (r *request) formState() formState {
+	if !r.isMultipart() {
+		return formUnread
+	}
+
+	isSet := func(name string) bool {
+		field := reflect.ValueOf(r.c.Request()).Elem().FieldByName(name)
+		return field.IsValid() && !field.IsZero()
+	}
+	switch {
+	case isSet("multipartForm"):
+		return formParsed
+	case isSet("multipartFormBoundary"):
+		return formBroken
+	default:
+		return formUnread
+	}
+}
+
 // loadParsedForm encodes the parsed form again, with its fields sorted. fasthttp would encode it in
 // map order, so a retry would not have the same fingerprint.
 func (r *request) loadParsedForm() error {
@@ -105,6 +143,11 @@ func (r *request) loadParsedForm() error {
 		return nil //nolint:nilerr // see above
 	}
 
+	// A streamed form may have had no Content-Length, and its files may be on disk.
+	if sizeOfFiles(form) > r.maxBody {
+		return admit.TooLargeBody(r.maxBody, nil)
+	}
+
 	var body bytes.Buffer
 	boundary := string(r.c.Request().Header.MultipartFormBoundary())
 	if err := encodeForm(&body, form, boundary); err != nil {
@@ -114,6 +157,15 @@ func (r *request) loadParsedForm() error {
 	r.Header.Set(fiber.HeaderContentType, mime.FormatMediaType(fiber.MIMEMultipartForm, map[string]string{"boundary": boundary}))
 	r.setBody(body.Bytes())
 	return nil
+}
+
+func sizeOfFiles(form *multipart.Form) (size int64) {
+	for _, files := range form.File {
+		for _, file := range files {
+			size += file.Size
+		}
+	}
+	return size
 }
 
 func encodeForm(to io.Writer, form *multipart.Form, boundary string) error {

@@ -1,13 +1,11 @@
 package fiberlock
 
 import (
-	"context"
 	"log/slog"
 	"net/http"
 
 	"github.com/gofiber/fiber/v3"
 
-	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
@@ -22,6 +20,8 @@ type exchange struct {
 
 	err          error // the handler's, unless it was rendered
 	stillRunning bool  // the handler is using c in another goroutine
+	isMarked     bool  // see markResponse
+	isStatusLost bool  // see recordShared
 }
 
 func newExchange(m *middleware, c fiber.Ctx, target target) *exchange {
@@ -56,6 +56,9 @@ func (x *exchange) FingerprintValue() (string, error) { return x.request.call(x.
 func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 	x.rec = rec
 	x.request.restoreStream()
+	if timeoutSharesResponse && (x.Replay > 0 || x.HasCooldown()) {
+		x.markResponse()
+	}
 	if r != x.request.Request {
 		x.c.SetContext(r.Context())
 	}
@@ -64,9 +67,7 @@ func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 func (x *exchange) Run() error {
 	x.err = x.c.Next()
 
-	// An outer timeout ends the request's context. If that is still alive, the timeout is an inner
-	// one, which has returned without its handler.
-	if x.c.IsAbandoned() && x.requestContext().Err() == nil && x.c.RequestCtx().LastTimeoutErrorResponse() != nil {
+	if x.hasInnerTimeoutFired() {
 		x.stillRunning = true
 		slog.ErrorContext(x.request.Context(),
 			"latchkit: a handler has timed out inside the lock and is still running, so its key stays locked for one more TTL",
@@ -75,7 +76,11 @@ func (x *exchange) Run() error {
 	}
 
 	// After an error the app's error handler replaces whatever the handler has written.
-	if x.err == nil {
+	switch {
+	case x.err != nil:
+	case x.isResponseShared():
+		x.recordShared()
+	default:
 		x.record()
 	}
 	return x.err
@@ -107,10 +112,14 @@ func (x *exchange) record() {
 }
 
 func (x *exchange) Accepts(err error) (accepted, ok bool) {
-	if x.isSuccess == nil {
+	switch {
+	case x.isSuccess == nil, x.isStatusLost:
 		return false, false
+	case x.c.RequestCtx().Hijacked():
+		return false, true // a connection is not a response
+	default:
+		return x.isSuccess(x.c, err), true
 	}
-	return x.isSuccess(x.c, err), true
 }
 
 // Render calls the app's error handler as fiber would. It clears the error, so that fiber does not
@@ -134,8 +143,3 @@ func (x *exchange) Detach() {
 		x.c.SetContext(x.request.Context())
 	}
 }
-
-// hasTimedOut reports whether an outer timeout middleware has responded.
-func (x *exchange) hasTimedOut() bool { return x.c.IsAbandoned() && x.requestContext().Err() != nil }
-
-func (x *exchange) requestContext() context.Context { return admit.RequestContext(x.request.Context()) }

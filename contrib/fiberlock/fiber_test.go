@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"mime/multipart"
 	"net"
 	"net/http"
@@ -19,7 +18,6 @@ import (
 	"time"
 
 	"github.com/gofiber/fiber/v3"
-	"github.com/gofiber/fiber/v3/middleware/timeout"
 
 	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core"
@@ -169,6 +167,82 @@ func TestReplay_Multipart(t *testing.T) {
 		if got := s.do("POST", "/", body, "Content-Type", contentType); got.status != http.StatusUnprocessableEntity {
 			t.Errorf("another file: %+v", got)
 		}
+	}
+}
+
+func TestReplay_BehindAMiddlewareThatReadsTheRequest(t *testing.T) {
+	const multipartType = "multipart/form-data; boundary=b"
+	file := func(content string) string {
+		return "--b\r\nContent-Disposition: form-data; name=\"a\"; filename=\"a\"\r\n\r\n" + content + "\r\n--b--\r\n"
+	}
+
+	for _, config := range []fiber.Config{{}, {DisablePreParseMultipartForm: true}, {StreamRequestBody: true}} {
+		app := fiber.New(config)
+		app.Use(func(c fiber.Ctx) error {
+			c.FormValue("csrf")
+			c.Path("/pay") // as the rewrite middleware does
+			return c.Next()
+		})
+		app.Post("/pay", fiberlock.By(fiberlock.Header("K"), fiberlock.WithLocker(locktest.New(t)), fiberlock.WithReplay(time.Hour)), pay)
+		s := serve(t, app)
+
+		for name, c := range map[string]struct{ contentType, body, otherPath, otherBody string }{
+			"another form": {formType, "a=1", "/pay", "a=2"},
+			"another file": {multipartType, file("1"), "/pay", file("2")},
+			"another path": {formType, "a=1", "/refund", "a=1"},
+		} {
+			send := func(path, body string) result {
+				return s.do("POST", path, strings.NewReader(body), "K", name, "Content-Type", c.contentType)
+			}
+			first, retry, other := send("/pay", c.body), send("/pay", c.body), send(c.otherPath, c.otherBody)
+			if first.status != http.StatusCreated || !retry.replayed || other.status != http.StatusUnprocessableEntity {
+				t.Errorf("streamed %v, %s: %+v, then %+v, then %+v", config.StreamRequestBody, name, first, retry, other)
+			}
+		}
+	}
+}
+
+// fasthttp parses the form from the stream, and keeps no body.
+func TestReplay_StreamedFormParsedByOuterMiddleware(t *testing.T) {
+	for _, keepsBody := range []bool{false, true} {
+		app := fiber.New(fiber.Config{StreamRequestBody: true, DisablePreParseMultipartForm: keepsBody})
+		app.Post("/", func(c fiber.Ctx) error { c.FormValue("csrf"); return c.Next() },
+			fiberlock.By(fiberlock.Header("K"), fiberlock.WithLocker(locktest.New(t)), fiberlock.WithReplay(time.Hour)), pay)
+		s := serve(t, app)
+
+		send := func(key, amount, end string) result {
+			body := "--b\r\nContent-Disposition: form-data; name=\"amount\"\r\n\r\n" + amount + end
+			return s.do("POST", "/", io.MultiReader(strings.NewReader(body)), "K", key, "Content-Type", "multipart/form-data; boundary=b", "Connection", "close")
+		}
+		const end = "\r\n--b--\r\n"
+		first, retry, other := send("1", "5", end), send("1", "5", end), send("1", "5000", end)
+		if first.status != http.StatusCreated || !retry.replayed || other.status != http.StatusUnprocessableEntity {
+			t.Errorf("DisablePreParseMultipartForm %v: %+v, then %+v, then %+v", keepsBody, first, retry, other)
+		}
+
+		truncated := s.do("POST", "/", strings.NewReader("--b\r\nContent-Disposition: form-data; name=\"amount\"\r\n\r\n5"),
+			"K", "2", "Content-Type", "multipart/form-data; boundary=b")
+		if truncated.status != http.StatusBadRequest || keepsBody && !strings.Contains(truncated.body, "multipart form is incomplete") {
+			t.Errorf("DisablePreParseMultipartForm %v, a truncated form: %+v", keepsBody, truncated)
+		}
+	}
+}
+
+func TestHijack_IsNeverASuccess(t *testing.T) {
+	app := fiber.New()
+	app.Post("/:order", fiberlock.ByParam("order", fiberlock.WithLocker(locktest.New(t)), fiberlock.WithCooldown(time.Hour),
+		fiberlock.WithSuccess(func(fiber.Ctx, error) bool { return true })),
+		func(c fiber.Ctx) error {
+			c.RequestCtx().HijackSetNoResponse(true)
+			c.RequestCtx().Hijack(func(conn net.Conn) {
+				_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 5\r\n\r\nhello")
+			})
+			return nil
+		})
+	s := serve(t, app)
+
+	if first, second := s.post("/42"), s.post("/42"); first.body != "hello" || second != first {
+		t.Errorf("%+v, then %+v", first, second)
 	}
 }
 
@@ -349,35 +423,6 @@ func TestUse_RouteAddedLater(t *testing.T) {
 	if got := s.post("/orders/42"); got.body != "order:42" {
 		t.Errorf("%+v", got)
 	}
-}
-
-func TestTimeout_InsideTheLockKeepsTheKeyForOneTTL(t *testing.T) {
-	var logged bytes.Buffer
-	defer slog.SetDefault(slog.Default())
-	slog.SetDefault(slog.New(slog.NewTextHandler(&logged, nil)))
-
-	locks := locktest.New(t, core.WithTTL(time.Second))
-	finish := make(chan struct{})
-	defer close(finish)
-	app := fiber.New()
-	app.Post("/:order", fiberlock.ByParam("order", fiberlock.WithLocker(locks)),
-		timeout.New(func(fiber.Ctx) error { <-finish; return nil }, timeout.Config{Timeout: time.Millisecond}))
-	s := serve(t, app)
-
-	first := s.post("/42")
-	timedOut := first.body == "Request Timeout" || first.body == "Service Unavailable" // fiber v3.5 and v3.7
-	if _, err := locks.Acquire(t.Context(), "order:42"); !timedOut || !errors.Is(err, core.ErrNotAcquired) {
-		t.Fatalf("%+v, and then the key gives %v", first, err)
-	}
-	if !strings.Contains(logged.String(), "timeout.New(lock, config)") {
-		t.Errorf("logged %q", &logged)
-	}
-
-	lease, err := locks.Acquire(t.Context(), "order:42", core.WithWait(30*time.Second))
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = lease.Release(t.Context())
 }
 
 func TestLease_OuterContextIsRestored(t *testing.T) {

@@ -3,9 +3,13 @@ package stacks_test
 import (
 	"bufio"
 	"context"
+	"fmt"
+	"io"
+	"mime/multipart"
 	"net"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -20,6 +24,7 @@ import (
 
 	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/httplock"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
@@ -195,6 +200,64 @@ func TestGinAndFiberOnOneRedis(t *testing.T) {
 		<-paid
 		if after := pay(urls[1]); !strings.Contains(during.body, httplock.TypeBusy) || !strings.Contains(after.body, httplock.TypeCompleted) {
 			t.Errorf("during the payment %v, after it %v", during, after)
+		}
+	}
+}
+
+// fasthttp parses a multipart form in advance and forgets the order of its fields. A retry that goes
+// to the other framework is then recognized only if its fields are sorted, but it never runs again.
+func TestGinAndFiber_MultipartRetry(t *testing.T) {
+	t.Parallel()
+	locks := locktest.New(t, core.WithWait(longTimeout))
+	client := &http.Client{Transport: newTransport(t)}
+	var runs atomic.Int32
+
+	engine := gin.New()
+	ginOptions := []ginlock.Option{ginlock.WithLocker(locks), ginlock.WithReplay(time.Hour)}
+	payInGin := func(c *gin.Context) { c.String(http.StatusCreated, "run %d", runs.Add(1)) }
+	engine.POST("/default", ginlock.By(ginlock.Header("K"), ginOptions...), payInGin)
+	engine.POST("/fields", ginlock.By(ginlock.Header("K"), append(ginOptions, ginlock.WithFingerprint(ginlock.Form("a")))...), payInGin)
+	ginURL := listen(t, engine)
+
+	send := func(url, key, fields string) response {
+		var body strings.Builder
+		form := multipart.NewWriter(&body) // with a random boundary
+		for name := range strings.FieldsSeq(fields) {
+			_ = form.WriteField(name, "1")
+		}
+		file, _ := form.CreateFormFile("file", "invoice.txt")
+		_, _ = io.WriteString(file, "42,paid")
+		_ = form.Close()
+		return do(t.Context(), client, url, body.String(), "K", key, "Content-Type", form.FormDataContentType())
+	}
+
+	for _, c := range []struct {
+		keepsBody    bool
+		path, fields string
+		want         int
+	}{
+		{true, "/default", "b a", http.StatusCreated},
+		{false, "/default", "a b", http.StatusCreated},
+		{false, "/default", "b a", http.StatusUnprocessableEntity},
+		{false, "/fields", "b a", http.StatusCreated},
+	} {
+		app := fiber.New(fiber.Config{DisablePreParseMultipartForm: c.keepsBody})
+		options := []fiberlock.Option{fiberlock.WithLocker(locks), fiberlock.WithReplay(time.Hour)}
+		pay := func(c fiber.Ctx) error {
+			return c.Status(http.StatusCreated).SendString(fmt.Sprint("run ", runs.Add(1)))
+		}
+		app.Post("/default", fiberlock.By(fiberlock.Header("K"), options...), pay)
+		app.Post("/fields", fiberlock.By(fiberlock.Header("K"), append(options, fiberlock.WithFingerprint(fiberlock.Form("a")))...), pay)
+		fiberURL := listenFiber(t, app)
+
+		for first, urls := range map[string][2]string{"gin": {ginURL, fiberURL}, "fiber": {fiberURL, ginURL}} {
+			key := fmt.Sprint(c, first)
+			runs.Store(0)
+			send(urls[0]+c.path, key, c.fields)
+			retry := send(urls[1]+c.path, key, c.fields)
+			if retry.status != c.want || runs.Load() != 1 {
+				t.Errorf("%+v, %s first: the retry got %v after %d runs", c, first, retry, runs.Load())
+			}
 		}
 	}
 }
