@@ -1,3 +1,0 @@
-package core_test
-
-type bent = hookedBackend
