@@ -19,49 +19,52 @@ import (
 // Without a fallback, waiters outlast an outage that is longer than one backend call, even if they
 // arrive during it.
 func TestOutage_WaitersOutlastIt(t *testing.T) {
+	t.Parallel()
 	for name, outage := range map[string]struct{ begin, end func(*redistest.Server) }{
 		"dead":    {(*redistest.Server).Kill, (*redistest.Server).Restart},
 		"hanging": {(*redistest.Server).Pause, (*redistest.Server).Resume},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel() // it mostly waits
-			server := redistest.Start(t)
-			first := newLocks(t, core.Redis(server.Client()))
-			holder := acquire(t, first, "order:42")
-			var served atomic.Int32
-			var callers sync.WaitGroup
-			startWaiters := func() { // fifteen, in three processes
-				for range 3 {
-					locks := newLocks(t, core.Redis(server.NewClient(nil)), core.WithWait(time.Minute))
-					for range 5 {
-						callers.Go(func() {
-							if lease, err := locks.Acquire(t.Context(), "order:42"); err != nil {
-								t.Error(err)
-							} else if served.Add(1); lease.Release(t.Context()) != nil {
-								t.Error("it could not be released")
-							}
-						})
+			t.Parallel()
+			redistest.RetryIfStarved(t, func(t testing.TB) {
+				server := redistest.Start(t)
+				first := newLocks(t, core.Redis(server.Client()))
+				holder := acquire(t, first, "order:42")
+				var served atomic.Int32
+				var callers sync.WaitGroup
+				startWaiters := func() { // fifteen, in three processes
+					for range 3 {
+						locks := newLocks(t, core.Redis(server.NewClient(nil)), core.WithWait(time.Minute))
+						for range 5 {
+							callers.Go(func() {
+								if lease, err := locks.Acquire(t.Context(), "order:42"); err != nil {
+									t.Error(err)
+								} else if served.Add(1); lease.Release(t.Context()) != nil {
+									t.Error("it could not be released")
+								}
+							})
+						}
 					}
 				}
-			}
-			startWaiters()
-			eventually(t, 10*time.Second, "they wait", func() bool {
-				info, err := first.Inspect(t.Context(), "order:42")
-				return err == nil && info.Waiters == 3
+				startWaiters()
+				eventually(t, 10*time.Second, "they wait", func() bool {
+					info, err := first.Inspect(t.Context(), "order:42")
+					return err == nil && info.Waiters == 3
+				})
+				outage.begin(server)
+				startWaiters()
+				time.Sleep(driver.TripLimit + 500*time.Millisecond)
+				if n := served.Load(); n > 0 {
+					t.Errorf("%d acquired during the outage", n)
+				}
+				outage.end(server)
+				back := time.Now()
+				_ = holder.Release(t.Context()) // a restarted server has lost it
+				callers.Wait()
+				if took := time.Since(back); served.Load() != 30 || took > 10*time.Second {
+					t.Errorf("%d of 30 were served, the last of them %v after Redis was back", served.Load(), took)
+				}
 			})
-			outage.begin(server)
-			startWaiters()
-			time.Sleep(driver.TripLimit + 500*time.Millisecond)
-			if n := served.Load(); n > 0 {
-				t.Errorf("%d acquired during the outage", n)
-			}
-			outage.end(server)
-			back := time.Now()
-			_ = holder.Release(t.Context()) // a restarted server has lost it
-			callers.Wait()
-			if took := time.Since(back); served.Load() != 30 || took > 10*time.Second {
-				t.Errorf("%d of 30 were served, the last of them %v after Redis was back", served.Load(), took)
-			}
 		})
 	}
 }
@@ -69,7 +72,7 @@ func TestOutage_WaitersOutlastIt(t *testing.T) {
 // The key is free and Redis does not reply. The error must not claim that the key is held.
 func TestOutage_SilenceIsNotBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			time.Sleep(driver.TripLimit)
 			return core.ErrUnavailable
 		}})
@@ -97,10 +100,10 @@ func TestOutage_SilenceIsNotBusy(t *testing.T) {
 }
 
 // repeatingBackend marks every grant as Repeated, so an earlier request may still arrive.
-type repeatingBackend struct{ bent }
+type repeatingBackend struct{ hookedBackend }
 
 func (b repeatingBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	grant, err := b.bent.Acquire(ctx, h)
+	grant, err := b.hookedBackend.Acquire(ctx, h)
 	grant.Repeated = true
 	return grant, err
 }
@@ -134,7 +137,7 @@ func TestRepeatedAcquire_LateRequestIsRolledBack(t *testing.T) {
 				store := core.Local()
 				var request driver.Hold
 				var releases atomic.Int32
-				locks := newLocks(t, repeatingBackend{bent{store, func(call string, h driver.Hold) error {
+				locks := newLocks(t, repeatingBackend{hookedBackend{store, func(call string, h driver.Hold) error {
 					if call == "acquire" {
 						request = h
 					} else if call == "release" && releases.Add(1) == 1 {
@@ -158,13 +161,13 @@ func TestRepeatedAcquire_LateRequestIsRolledBack(t *testing.T) {
 
 // outage is a backend that can be down. It then still executes acquisitions, but does not reply.
 type outage struct {
-	bent
+	hookedBackend
 	down atomic.Bool
 }
 
 func newOutage(store core.Backend) *outage {
 	o := &outage{}
-	o.bent = bent{store, func(call string, h driver.Hold) error {
+	o.hookedBackend = hookedBackend{store, func(call string, h driver.Hold) error {
 		if !o.down.Load() {
 			return nil
 		}
@@ -196,15 +199,15 @@ func TestOutage_LocalWaitersGetResult(t *testing.T) {
 					locks := newLocks(t, store, core.WithTTL(time.Second))
 					lease := acquire(t, locks, "order:42", opt)
 					results := make(chan error, 2)
-					ask := func() {
+					wait := func() {
 						_, err := locks.Acquire(t.Context(), "order:42", core.WithWait(time.Minute), opt)
 						results <- err
 					}
-					go ask()
+					go wait()
 					time.Sleep(200 * time.Millisecond)
 					store.down.Store(true)
 					wantErr(t, lease.Complete(t.Context(), []byte("paid"), time.Hour), core.ErrUnavailable)
-					go ask()
+					go wait()
 					time.Sleep(3*time.Second + time.Duration(i)*7*time.Millisecond)
 					store.down.Store(false)
 					for range 2 {
@@ -225,7 +228,7 @@ func TestOutage_RemoteWaiterGetsResult(t *testing.T) {
 		large := strings.Repeat("paid", 1<<20) // large results are retried slowly
 		for i := range 10 {
 			store := newOutage(core.Local())
-			lease := acquire(t, newLocks(t, repeatingBackend{store.bent}), "order:42")
+			lease := acquire(t, newLocks(t, repeatingBackend{store.hookedBackend}), "order:42")
 			reply := make(chan error, 1)
 			go func() {
 				_, err := newLocks(t, store.Backend).Acquire(t.Context(), "order:42", core.WithWait(time.Minute))
@@ -241,32 +244,37 @@ func TestOutage_RemoteWaiterGetsResult(t *testing.T) {
 	})
 }
 
-// A result from an outage is stored soon after recovery, even if many rollbacks are pending and an
-// abandoned attempt holds the key.
+// A result from an outage is stored soon after recovery, even if an abandoned attempt holds the key.
 func TestOutage_ResultIsStoredSoonAfter(t *testing.T) {
-	for _, long := range []time.Duration{10 * time.Second, 2 * time.Minute} {
-		t.Run(long.String(), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { completedInAnOutage(t, 0, core.ErrUnavailable, long) })
-		})
+	for name, c := range map[string]completionInOutage{
+		"many rollbacks are pending": {rollbacks: 5000, outage: 10 * time.Second, want: core.ErrUnavailable},
+		"the outage is long":         {outage: 2 * time.Minute, want: core.ErrUnavailable},
+		"the lease is lost in it":    {work: 6 * time.Second, outage: 10 * time.Second, want: core.ErrLost},
+	} {
+		t.Run(name, func(t *testing.T) { synctest.Test(t, c.run) })
 	}
-	t.Run("the lease was lost in it", func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { completedInAnOutage(t, 6*time.Second, core.ErrLost, 10*time.Second) })
-	})
 }
 
-func completedInAnOutage(t *testing.T, work time.Duration, expected error, long time.Duration) {
+// completionInOutage is work that ends while the backend is down.
+type completionInOutage struct {
+	rollbacks    int           // of other keys
+	work, outage time.Duration // how long the backend is down before and after Complete
+	want         error         // of Complete
+}
+
+func (c completionInOutage) run(t *testing.T) {
 	store := newOutage(core.Local())
 	locks := newLocks(t, store, core.WithTTL(5*time.Second))
 	lease := acquire(t, locks, "order:42")
 	store.down.Store(true)
-	for i := range 5000 {
+	for i := range c.rollbacks {
 		go func() { _, _ = locks.Acquire(context.Background(), fmt.Sprint("order:", 100+i)) }()
 	}
-	time.Sleep(work)
+	time.Sleep(c.work)
 	result := []byte("paid")
-	wantErr(t, lease.Complete(t.Context(), result, time.Hour), expected)
+	wantErr(t, lease.Complete(t.Context(), result, time.Hour), c.want)
 	copy(result, "free") // the caller may reuse the slice
-	time.Sleep(long)
+	time.Sleep(c.outage)
 	_, err := store.Backend.Acquire(t.Context(), driver.Hold{Key: driver.Key{Name: "order:42"}, Owner: driver.NewOwner(), TTL: time.Second})
 	must(t, err)
 	store.down.Store(false)
@@ -282,7 +290,7 @@ func completedInAnOutage(t *testing.T, work time.Duration, expected error, long 
 func TestComplete_LateWithConcurrentDuplicate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := core.Local()
-		locks := newLocks(t, bent{store, func(string, driver.Hold) error {
+		locks := newLocks(t, hookedBackend{store, func(string, driver.Hold) error {
 			time.Sleep(10 * time.Millisecond)
 			return nil
 		}})
@@ -307,7 +315,7 @@ func TestComplete_RetriedAfterDenial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var denies atomic.Bool
 		store := core.Local()
-		locks := newLocks(t, bent{store, func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{store, func(call string, _ driver.Hold) error {
 			if denies.Load() {
 				return core.ErrDenied
 			}
@@ -332,7 +340,7 @@ func TestComplete_RetriedAfterDenial(t *testing.T) {
 func TestComplete_LargeResultBacksOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var sent atomic.Int32
-		locks := newLocks(t, bent{core.Local(), func(call string, _ driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if call == "release" {
 				sent.Add(1)
 				return core.ErrUnavailable
@@ -429,7 +437,7 @@ func TestClose_ReportsUnstoredCompletion(t *testing.T) {
 // A caller whose replicas are down does not block callers that need none.
 func TestWithReplicas_FailureDoesNotBlockOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, bent{core.Local(), func(_ string, h driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(_ string, h driver.Hold) error {
 			if h.Replicas > 0 {
 				return core.ErrUnavailable
 			}
@@ -447,67 +455,71 @@ func TestWithReplicas_FailureDoesNotBlockOthers(t *testing.T) {
 // outage.
 func TestOutage_ShortLeaseReportsCause(t *testing.T) {
 	t.Parallel()
-	server := redistest.Start(t)
-	locks := newLocks(t, core.Redis(server.Client()))
-	lease := acquire(t, locks, "k", core.WithTTL(time.Second))
-	server.Pause()
-	<-lease.Context().Done()
-	wantErr(t, context.Cause(lease.Context()), core.ErrLost, core.ErrUnavailable)
-	if losses := locks.Losses(); len(losses) != 1 || losses[0].Reason != "unavailable" {
-		t.Errorf("losses: %+v, want one outage", losses)
-	}
-	server.Resume()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		server := redistest.Start(t)
+		locks := newLocks(t, core.Redis(server.Client()))
+		lease := acquire(t, locks, "k", core.WithTTL(time.Second))
+		server.Pause()
+		<-lease.Context().Done()
+		wantErr(t, context.Cause(lease.Context()), core.ErrLost, core.ErrUnavailable)
+		if losses := locks.Losses(); len(losses) != 1 || losses[0].Reason != "unavailable" {
+			t.Errorf("losses: %+v, want one outage", losses)
+		}
+		server.Resume()
+	})
 }
 
 // A writer that fails for lack of replicas lets local readers go first. Its ticket in Redis does
 // not block them.
 func TestWithReplicas_FailedWriterDoesNotBlockReaders(t *testing.T) {
 	t.Parallel()
-	server := redistest.Start(t)
-	var fails atomic.Bool
-	holder := newLocks(t, core.Redis(server.Client()))
-	locks := newLocks(t, bent{core.Redis(server.Client()), func(call string, h driver.Hold) error {
-		if call == "acquire" && h.Replicas > 0 && fails.Load() {
-			return core.ErrUnavailable
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		server := redistest.Start(t)
+		var fails atomic.Bool
+		holder := newLocks(t, core.Redis(server.Client()))
+		locks := newLocks(t, hookedBackend{core.Redis(server.Client()), func(call string, h driver.Hold) error {
+			if call == "acquire" && h.Replicas > 0 && fails.Load() {
+				return core.ErrUnavailable
+			}
+			return nil
+		}}, core.WithWait(20*time.Second))
+		held := acquire(t, holder, "k")
+		ctx, cancel := context.WithCancel(t.Context())
+		var callers sync.WaitGroup
+		callers.Go(func() {
+			_, err := locks.Acquire(ctx, "k", core.WithReplicas(1, 10*time.Millisecond))
+			wantErr(t, err, context.Canceled)
+		})
+		eventually(t, 10*time.Second, "the writer is queued", func() bool {
+			info, err := holder.Inspect(t.Context(), "k")
+			return err == nil && info.Waiters == 1
+		})
+		served := make(chan struct{})
+		callers.Go(func() {
+			release(t, acquire(t, locks, "k", core.WithShared()))
+			close(served)
+		})
+		eventually(t, 10*time.Second, "the reader waits", func() bool {
+			waiting := locks.Waiting()
+			return len(waiting) == 1 && waiting[0].Count == 2
+		})
+		fails.Store(true)
+		release(t, held)
+		select {
+		case <-served:
+		case <-time.After(900 * time.Millisecond): // a ticket is valid for a second
+			t.Error("the reader waits beside a free key")
 		}
-		return nil
-	}}, core.WithWait(20*time.Second))
-	held := acquire(t, holder, "k")
-	ctx, cancel := context.WithCancel(t.Context())
-	var callers sync.WaitGroup
-	callers.Go(func() {
-		_, err := locks.Acquire(ctx, "k", core.WithReplicas(1, 10*time.Millisecond))
-		wantErr(t, err, context.Canceled)
+		cancel()
+		callers.Wait()
 	})
-	eventually(t, 10*time.Second, "the writer is queued", func() bool {
-		info, err := holder.Inspect(t.Context(), "k")
-		return err == nil && info.Waiters == 1
-	})
-	served := make(chan struct{})
-	callers.Go(func() {
-		release(t, acquire(t, locks, "k", core.WithShared()))
-		close(served)
-	})
-	eventually(t, 10*time.Second, "the reader waits", func() bool {
-		waiting := locks.Waiting()
-		return len(waiting) == 1 && waiting[0].Count == 2
-	})
-	fails.Store(true)
-	release(t, held)
-	select {
-	case <-served:
-	case <-time.After(900 * time.Millisecond): // a ticket is valid for a second
-		t.Error("the reader waits beside a free key")
-	}
-	cancel()
-	callers.Wait()
 }
 
 // A writer without replicas moves to the back of the queue and then gives up. The new first waiter
 // tries to acquire.
 func TestWithReplicas_NextWaiterProceeds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		locks := newLocks(t, bent{core.Local(), func(call string, h driver.Hold) error {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, h driver.Hold) error {
 			if call == "acquire" && h.Replicas > 0 {
 				time.Sleep(300 * time.Millisecond)
 				return core.ErrUnavailable

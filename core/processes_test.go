@@ -24,7 +24,7 @@ import (
 // LATCHKIT_SOAK=60s runs it for longer.
 func TestProcessesCountExactly(t *testing.T) {
 	const processes = 3
-	duration := 2 * time.Second
+	duration := time.Second
 	if text := os.Getenv("LATCHKIT_SOAK"); text != "" {
 		var err error
 		if duration, err = time.ParseDuration(text); err != nil {

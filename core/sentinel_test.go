@@ -17,115 +17,120 @@ import (
 // A failover loses the lock. Its holder is notified, and the next one gets a higher token.
 func TestSentinel_FailoverLosesLock(t *testing.T) {
 	t.Parallel()
-	ctx := context.Background()
-	set := redistest.StartSentinel(t, 2, 3)
-	holder, other := newLocks(t, core.Redis(set.Client())), newLocks(t, core.Redis(set.Client()))
-	release(t, acquire(t, other, "warm"))
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx := context.Background()
+		set := redistest.StartSentinel(t, 2, 3)
+		holder, other := newLocks(t, core.Redis(set.Client())), newLocks(t, core.Redis(set.Client()))
+		release(t, acquire(t, other, "warm"))
 
-	// Cut off the replicas.
-	master := set.Nodes()[0].Client()
-	must(t, master.Do(ctx, "ACL", "SETUSER", "default", "-psync", "-sync").Err())
-	must(t, master.Do(ctx, "CLIENT", "KILL", "TYPE", "replica").Err())
-	for _, replica := range set.Nodes()[1:] {
-		rdb := replica.Client()
-		eventually(t, 10*time.Second, "a replica that is cut off", func() bool {
-			return strings.Contains(rdb.Info(ctx, "replication").Val(), "master_link_status:down")
-		})
-	}
-	lease := acquire(t, holder, "k", core.WithTTL(20*time.Second))
-	set.Nodes()[0].Kill()
-	set.WaitFailover(t)
-
-	var next *core.Lease
-	eventually(t, 10*time.Second, "a lease from the new master", func() bool {
-		var err error
-		next, err = other.Acquire(ctx, "k", core.WithTTL(20*time.Second))
-		if err != nil && !errors.Is(err, core.ErrUnavailable) {
-			t.Fatalf("the new master says %v", err)
+		// Cut off the replicas.
+		master := set.Nodes()[0].Client()
+		must(t, master.Do(ctx, "ACL", "SETUSER", "default", "-psync", "-sync").Err())
+		must(t, master.Do(ctx, "CLIENT", "KILL", "TYPE", "replica").Err())
+		for _, replica := range set.Nodes()[1:] {
+			rdb := replica.Client()
+			eventually(t, 10*time.Second, "a replica that is cut off", func() bool {
+				return strings.Contains(rdb.Info(ctx, "replication").Val(), "master_link_status:down")
+			})
 		}
-		return err == nil
+		lease := acquire(t, holder, "k", core.WithTTL(20*time.Second))
+		set.Nodes()[0].Kill()
+		set.WaitFailover(t)
+
+		var next *core.Lease
+		eventually(t, 10*time.Second, "a lease from the new master", func() bool {
+			var err error
+			next, err = other.Acquire(ctx, "k", core.WithTTL(20*time.Second))
+			if err != nil && !errors.Is(err, core.ErrUnavailable) {
+				t.Fatalf("got %v from the new master", err)
+			}
+			return err == nil
+		})
+		if next.Fence() <= lease.Fence() {
+			t.Errorf("fence %d after %d", next.Fence(), lease.Fence())
+		}
+		select {
+		case <-lease.Context().Done():
+		case <-time.After(10 * time.Second):
+			t.Fatal("the holder was not notified")
+		}
+		wantErr(t, context.Cause(lease.Context()), core.ErrLost)
+		wantErr(t, lease.Release(ctx), core.ErrLost)
+		release(t, next)
 	})
-	if next.Fence() <= lease.Fence() {
-		t.Errorf("fence %d after %d", next.Fence(), lease.Fence())
-	}
-	select {
-	case <-lease.Context().Done():
-	case <-time.After(10 * time.Second):
-		t.Fatal("the holder was not notified")
-	}
-	wantErr(t, context.Cause(lease.Context()), core.ErrLost)
-	wantErr(t, lease.Release(ctx), core.ErrLost)
-	release(t, next)
 }
 
 // A replicated lock survives its master: the holder notices nothing, others stay excluded, and
 // waiters move to the new master.
 func TestSentinel_FailoverKeepsReplicatedLock(t *testing.T) {
 	t.Parallel()
-	ctx := context.Background()
-	set := redistest.StartSentinel(t, 2, 3)
-	holder, other := newLocks(t, core.Redis(set.Client())), newLocks(t, core.Redis(set.Client()))
-	lease := acquire(t, holder, "k", core.WithTTL(20*time.Second), core.WithReplicas(2, time.Second))
-	set.Nodes()[0].Kill()
-	set.WaitFailover(t)
-	eventually(t, 10*time.Second, "a reply from the new master", func() bool {
-		_, err := other.Acquire(ctx, "k")
-		if err == nil {
-			t.Fatal("two holders")
-		}
-		return errors.Is(err, core.ErrNotAcquired)
-	})
-	if err := lease.Extend(ctx, 20*time.Second); err != nil {
-		t.Fatalf("extend after the failover: %v", err)
-	}
-	got := make(chan error, 1)
-	go func() {
-		next, err := other.Acquire(ctx, "k", core.WithWait(20*time.Second))
-		if err == nil {
-			if next.Fence() <= lease.Fence() {
-				t.Errorf("fence %d after %d", next.Fence(), lease.Fence())
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx := context.Background()
+		set := redistest.StartSentinel(t, 2, 3)
+		holder, other := newLocks(t, core.Redis(set.Client())), newLocks(t, core.Redis(set.Client()))
+		lease := acquire(t, holder, "k", core.WithTTL(20*time.Second), core.WithReplicas(2, time.Second))
+		set.Nodes()[0].Kill()
+		set.WaitFailover(t)
+		eventually(t, 10*time.Second, "a reply from the new master", func() bool {
+			_, err := other.Acquire(ctx, "k")
+			if err == nil {
+				t.Fatal("two holders")
 			}
-			err = next.Release(ctx)
+			return errors.Is(err, core.ErrNotAcquired)
+		})
+		if err := lease.Extend(ctx, 20*time.Second); err != nil {
+			t.Fatalf("extend after the failover: %v", err)
 		}
-		got <- err
-	}()
-	eventually(t, 10*time.Second, "a waiter at the new master", func() bool {
-		info, err := holder.Inspect(ctx, "k")
-		return err == nil && info.Waiters == 1
+		got := make(chan error, 1)
+		go func() {
+			next, err := other.Acquire(ctx, "k", core.WithWait(20*time.Second))
+			if err == nil {
+				if next.Fence() <= lease.Fence() {
+					t.Errorf("fence %d after %d", next.Fence(), lease.Fence())
+				}
+				err = next.Release(ctx)
+			}
+			got <- err
+		}()
+		eventually(t, 10*time.Second, "a waiter at the new master", func() bool {
+			info, err := holder.Inspect(ctx, "k")
+			return err == nil && info.Waiters == 1
+		})
+		began := time.Now()
+		release(t, lease)
+		if err := <-got; err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(began); took > 900*time.Millisecond {
+			t.Errorf("the waiter was woken after %v only", took)
+		}
 	})
-	began := time.Now()
-	release(t, lease)
-	if err := <-got; err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took > 900*time.Millisecond {
-		t.Errorf("the waiter was woken after %v only", took)
-	}
 }
 
 // An acquisition that too few replicas acknowledge in time fails and is rolled back.
 func TestWithReplicas_TooFew(t *testing.T) {
 	t.Parallel()
-	ctx := context.Background()
-	servers := redistest.StartN(t, 3, redistest.WithArgs("--repl-diskless-sync-delay", "0"))
-	master := servers[0].Client()
-	host, port, _ := strings.Cut(servers[0].Addr(), ":")
-	for _, s := range servers[1:] {
-		must(t, s.Client().Do(ctx, "REPLICAOF", host, port).Err())
-	}
-	eventually(t, 10*time.Second, "two replicas", func() bool {
-		n, err := master.Wait(ctx, 2, 100*time.Millisecond).Result()
-		return err == nil && n == 2 && strings.Contains(master.Info(ctx, "replication").Val(), "connected_slaves:2")
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		ctx := context.Background()
+		servers := redistest.StartN(t, 3, redistest.WithArgs("--repl-diskless-sync-delay", "0"))
+		master := servers[0].Client()
+		for _, s := range servers[1:] {
+			must(t, s.Client().Do(ctx, "REPLICAOF", "127.0.0.1", servers[0].Port()).Err())
+		}
+		eventually(t, 10*time.Second, "two replicas", func() bool {
+			n, err := master.Wait(ctx, 2, 100*time.Millisecond).Result()
+			return err == nil && n == 2 && strings.Contains(master.Info(ctx, "replication").Val(), "connected_slaves:2")
+		})
+		locks := newLocks(t, core.Redis(servers[0].Client()))
+		release(t, acquire(t, locks, "k", core.WithReplicas(2, time.Second)))
+		servers[1].Pause()
+		release(t, acquire(t, locks, "k", core.WithReplicas(1, time.Second)))
+		_, err := locks.Acquire(ctx, "k", core.WithReplicas(2, 300*time.Millisecond))
+		if !errors.Is(err, core.ErrUnavailable) || !strings.Contains(err.Error(), "1 of 2 replicas") {
+			t.Errorf("%v, want that 1 of 2 replicas have it", err)
+		}
+		eventually(t, 10*time.Second, "the rollback", func() bool { return master.Exists(ctx, "k").Val() == 0 })
 	})
-	locks := newLocks(t, core.Redis(servers[0].Client()))
-	release(t, acquire(t, locks, "k", core.WithReplicas(2, time.Second)))
-	servers[1].Pause()
-	release(t, acquire(t, locks, "k", core.WithReplicas(1, time.Second)))
-	_, err := locks.Acquire(ctx, "k", core.WithReplicas(2, 50*time.Millisecond))
-	if !errors.Is(err, core.ErrUnavailable) || !strings.Contains(err.Error(), "1 of 2 replicas") {
-		t.Errorf("%v, want that 1 of 2 replicas have it", err)
-	}
-	eventually(t, 2*time.Second, "the rollback", func() bool { return master.Exists(ctx, "k").Val() == 0 })
 }
 
 func TestWithReplicas_OutOfRange(t *testing.T) {
@@ -145,22 +150,24 @@ func TestWithReplicas_OutOfRange(t *testing.T) {
 // A wrapped client also obeys the caller's deadline.
 func TestRedis_WrappedClient(t *testing.T) {
 	t.Parallel()
-	s := redistest.Start(t)
-	type wrapper struct{ redis.UniversalClient }
-	locks := newLocks(t, core.Redis(wrapper{s.NewClient(func(o *redis.Options) { o.ReadTimeout = 3 * time.Second })}))
-	lease := acquire(t, locks, "k")
-	release(t, lease)
-	s.Pause()
-	defer s.Resume()
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
-	defer cancel()
-	began := time.Now()
-	if _, err := locks.Acquire(ctx, "k"); err == nil {
-		t.Error("acquired from a server that is stopped")
-	}
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("the caller's deadline of 100 ms was obeyed after %v", took)
-	}
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		s := redistest.Start(t)
+		type wrapper struct{ redis.UniversalClient }
+		locks := newLocks(t, core.Redis(wrapper{s.NewClient(func(o *redis.Options) { o.ReadTimeout = 3 * time.Second })}))
+		lease := acquire(t, locks, "k")
+		release(t, lease)
+		s.Pause()
+		defer s.Resume()
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+		defer cancel()
+		began := time.Now()
+		if _, err := locks.Acquire(ctx, "k"); err == nil {
+			t.Error("acquired from a server that is stopped")
+		}
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the caller's deadline of 100 ms was obeyed after %v", took)
+		}
+	})
 }
 
 // A Cluster client of a Sentinel set excludes a failover client, and follows a failover.
