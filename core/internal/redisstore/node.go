@@ -16,6 +16,9 @@ const (
 	// maxBatch requests are sent even if there is no room, so that the last of them still gets its
 	// reply in time from a slow server.
 	maxBatch = 400
+	// maxYields limits how often a sender yields to callers that may join its pipeline. More than
+	// this does not raise the throughput.
+	maxYields = 4
 	// maxBatchedResult is the size of the largest result that shares a pipeline. A larger one would
 	// delay the other requests.
 	maxBatchedResult = 64 << 10
@@ -168,11 +171,14 @@ func (n *node) joinLocked(p *pipeline, r *request) {
 // gatherLocked lets other requests join p, and returns when p has been started. It releases the
 // mutex in between.
 func (n *node) gatherLocked(p *pipeline) {
-	// Under load, other callers are already runnable. Yielding once lets them join.
+	// Under load, other callers are already runnable. Yield for as long as that makes them join.
 	n.next = p
-	n.mu.Unlock()
-	runtime.Gosched()
-	n.mu.Lock()
+	for yields, size := 0, 0; yields < maxYields && n.next == p && len(p.requests) > size; yields++ {
+		size = len(p.requests)
+		n.mu.Unlock()
+		runtime.Gosched()
+		n.mu.Lock()
+	}
 
 	for n.next == p {
 		// A silent pipeline gives up its place, so that a few dead connections do not stop everyone.
