@@ -99,7 +99,7 @@ oldest-redis: servers ## Run all tests of the Redis backends with the oldest go-
 .PHONY: newest
 newest: servers ## Test with the newest versions of dependencies that need a newer Go
 ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
-	GOWORK=off go test -vet=off -parallel 8 -modfile internal/tools/go-redis-newest.mod $(REDIS_PACKAGES)
+	GOWORK=off go test -vet=off -parallel 8 -tags=nomsgpack,goredis_newest -modfile internal/tools/go-redis-newest.mod $(REDIS_PACKAGES)
 	cd contrib/connectlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/connect-newest.mod .
 	cd contrib/fiberlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/fiber-newest.mod .
 else

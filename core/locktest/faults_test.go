@@ -112,7 +112,7 @@ func wantError(t *testing.T, err, target error) {
 	}
 }
 
-// wantWithin fails the test if fn wantWithin longer than limit.
+// wantWithin fails the test if fn takes longer than limit.
 func wantWithin(t *testing.T, limit time.Duration, fn func()) {
 	t.Helper()
 	start := time.Now()
