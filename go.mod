@@ -2,8 +2,8 @@ module github.com/latchkit/latchkit
 
 go 1.25.0
 
-// The oldest versions that work: a service that imports this module keeps its own. TestNothingIsUpgraded in
-// tests/upgrades sees to that, so neither go get -u nor go work sync is for this file.
+// These are the oldest versions that work, so that importing this module upgrades nothing in a service.
+// TestNothingIsUpgraded in tests/upgrades checks that. Do not run go get -u or go work sync here.
 require (
 	github.com/gin-gonic/gin v1.11.0
 	github.com/labstack/echo/v4 v4.13.4

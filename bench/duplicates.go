@@ -43,7 +43,7 @@ func duplicates(b *bench) {
 	}
 	add("Acquire is refused, holder in this process", acquireHeldKey(locks))
 	add("Acquire is refused, holder in another process", acquireHeldKey(otherProcess))
-	add("gin answers 409, holder in this process", postOrder(r, http.StatusConflict))
+	add("gin responds 409, holder in this process", postOrder(r, http.StatusConflict))
 	add("gin request under a lock", func() { submit(r, "/locked", newKey()) })
 	add("gin request whose response is stored", func() { submit(r, "/replayed", newKey()) })
 	add("gin request whose response is replayed", func() { submit(r, "/replayed", "same") })

@@ -63,7 +63,7 @@ func runWaiters(addr string) sample {
 func waitingBodies(b *bench) {
 	slog.SetDefault(slog.New(slog.DiscardHandler)) // the rejections are expected
 	body := fmt.Appendf(nil, `{"order":42,"note":"%s"}`, bytes.Repeat([]byte("x"), 1<<20-64))
-	b.table(cells("1,000 waiting requests of 1 MiB", "memory, MiB", "waiting", "answered 503"),
+	b.table(cells("1,000 waiting requests of 1 MiB", "memory, MiB", "waiting", "rejected with 503"),
 		queueRequests("key in the path", httplock.Param("order"), body),
 		queueRequests("key in the JSON body", httplock.JSON("order"), body))
 }
