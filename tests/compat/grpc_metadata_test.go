@@ -17,6 +17,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 const payMethod = "/shop.Shop/Pay"
@@ -119,7 +120,7 @@ func callPay(t *testing.T, addr, order string) (code codes.Code, md metadata.MD)
 	}
 	defer conn.Close()
 
-	eventually(t, "the previous call has released its lock", func() bool {
+	testwait.Until(t, "the previous call has released its lock", func() bool {
 		var header, trailer metadata.MD
 		err := conn.Invoke(t.Context(), payMethod, wrapperspb.String(order), new(wrapperspb.StringValue), grpc.Header(&header), grpc.Trailer(&trailer))
 		code, md = status.Code(err), metadata.Join(header, trailer)

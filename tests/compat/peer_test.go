@@ -151,13 +151,3 @@ func (p *peer) startWaiting(key, mode string) <-chan response {
 	go func() { result <- p.send("acquire", request{Key: key, Mode: mode, Wait: longWait}) }()
 	return result
 }
-
-func eventually(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-
-	for deadline := time.Now().Add(longWait); !condition(); time.Sleep(5 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting until %s", what)
-		}
-	}
-}

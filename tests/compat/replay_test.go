@@ -11,6 +11,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // The scenarios of TestSideBySide in which one release reads a result that the other has stored.
@@ -61,7 +63,7 @@ func (c httpCall) send(t *testing.T, url, key string) httpResult {
 func (c httpCall) retry(t *testing.T, url, key string) (result httpResult) {
 	t.Helper()
 
-	eventually(t, "the first request has released its lock", func() bool {
+	testwait.Until(t, "the first request has released its lock", func() bool {
 		result = c.send(t, url, key)
 		return result.status != http.StatusConflict || strings.Contains(result.body, "completed")
 	})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // A deployment is a backend that two releases share.
@@ -175,7 +176,7 @@ func testWakeUp(t *testing.T, d deployment, a, b *peer, key string) {
 		roundKey := key + strings.Repeat("+", round)
 		lease := a.acquire(t, roundKey, "exclusive")
 		waiter := b.startWaiting(roundKey, "exclusive")
-		eventually(t, "the waiter has subscribed", func() bool { return hasSubscriber(t, d, roundKey) })
+		testwait.Until(t, "the waiter has subscribed", func() bool { return hasSubscriber(t, d, roundKey) })
 		awaitWaiters(t, a, roundKey, 1)
 
 		released := time.Now()
@@ -198,7 +199,7 @@ func hasSubscriber(t *testing.T, d deployment, key string) bool {
 func awaitWaiters(t *testing.T, p *peer, key string, n int) {
 	t.Helper()
 
-	eventually(t, p.name+" sees the waiters", func() bool { return p.send("inspect", request{Key: key}).Waiters >= n })
+	testwait.Until(t, p.name+" sees the waiters", func() bool { return p.send("inspect", request{Key: key}).Waiters >= n })
 }
 
 func wantAcquired(t *testing.T, waiter <-chan response) response {
@@ -267,7 +268,7 @@ func testForceRelease(t *testing.T, _ deployment, a, b *peer, key string) {
 func testCooldown(t *testing.T, d deployment, a, b *peer, key string) {
 	a.want(t, "ok", "release", request{Lease: a.acquire(t, key, "exclusive").Lease, Keep: time.Minute})
 
-	eventually(t, "the key is completed", func() bool { return b.send("inspect", request{Key: key}).Value == "completed" })
+	testwait.Until(t, "the key is completed", func() bool { return b.send("inspect", request{Key: key}).Value == "completed" })
 	for _, mode := range d.modes {
 		b.want(t, "completed", "acquire", request{Key: key, Mode: mode})
 	}
@@ -283,6 +284,6 @@ func testReaderCooldown(t *testing.T, d deployment, a, b *peer, key string) {
 	a.want(t, "ok", "release", request{Lease: first.Lease, Keep: time.Minute})
 	b.release(t, second)
 
-	eventually(t, "the key is completed", func() bool { return b.send("inspect", request{Key: key}).Value == "completed" })
+	testwait.Until(t, "the key is completed", func() bool { return b.send("inspect", request{Key: key}).Value == "completed" })
 	b.want(t, "completed", "acquire", request{Key: key})
 }

@@ -52,13 +52,13 @@ type dashboard struct {
 func readDashboard(t *testing.T) dashboard {
 	t.Helper()
 	var d dashboard
-	if err := json.Unmarshal([]byte(read(t, "dashboard.json")), &d); err != nil {
+	if err := json.Unmarshal([]byte(readFile(t, "dashboard.json")), &d); err != nil {
 		t.Fatal(err)
 	}
 	return d
 }
 
-func read(t *testing.T, name string) string {
+func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(docs, name))
 	if err != nil {
@@ -88,7 +88,7 @@ func TestDashboard_QueriesAreValid(t *testing.T) {
 }
 
 func TestREADME_ExplainsPanelsAndAlerts(t *testing.T) {
-	page := read(t, "README.md")
+	page := readFile(t, "README.md")
 	for _, p := range readDashboard(t).Panels {
 		want := "**" + p.Title + ".**"
 		if p.Type == "row" {
@@ -100,19 +100,19 @@ func TestREADME_ExplainsPanelsAndAlerts(t *testing.T) {
 			t.Errorf("README.md has no %q", want)
 		}
 	}
-	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(read(t, "rules.yml"), -1) {
+	for _, alert := range regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(readFile(t, "rules.yml"), -1) {
 		if !strings.Contains(page, "| "+alert[1]+" |") {
 			t.Errorf("README.md has no row for %s", alert[1])
 		}
-		if !strings.Contains(read(t, "rules_test.yml"), "alertname: "+alert[1]) {
+		if !strings.Contains(readFile(t, "rules_test.yml"), "alertname: "+alert[1]) {
 			t.Errorf("rules_test.yml has no test of %s", alert[1])
 		}
 	}
 }
 
 func TestQueries_UseExportedMetrics(t *testing.T) {
-	metrics, labels := exported(t)
-	queries := read(t, "rules.yml")
+	metrics, labels := exportedNames(t)
+	queries := readFile(t, "rules.yml")
 	d := readDashboard(t)
 	for _, p := range d.Panels {
 		for _, target := range p.Targets {
@@ -122,8 +122,8 @@ func TestQueries_UseExportedMetrics(t *testing.T) {
 	for _, v := range d.Templating.List {
 		queries += "\n" + v.Definition
 	}
-	asked := regexp.MustCompile(`\b(?:latchkit|error)_[a-z_]+\b`).FindAllString(queries, -1)
-	for _, name := range asked {
+	queried := regexp.MustCompile(`\b(?:latchkit|error)_[a-z_]+\b`).FindAllString(queries, -1)
+	for _, name := range queried {
 		if !metrics[name] && !labels[name] {
 			t.Errorf("%s: there is no such metric or attribute", name)
 		}
@@ -141,9 +141,9 @@ func TestQueries_UseExportedMetrics(t *testing.T) {
 	}
 }
 
-// exported returns all metrics and attributes of a Tracer, under the names that the Prometheus
+// exportedNames returns all metrics and attributes of a Tracer, under the names that the Prometheus
 // exporter gives them.
-func exported(t *testing.T) (metrics, labels map[string]bool) {
+func exportedNames(t *testing.T) (metrics, labels map[string]bool) {
 	l := newFixture(t)
 	p := begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{})
 	l.Renewed(core.Renewal{Backend: "redis", Mark: p.mark, TTL: time.Second, Slack: time.Second})

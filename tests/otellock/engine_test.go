@@ -14,6 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	. "github.com/latchkit/latchkit/otellock"
 	"go.opentelemetry.io/otel/codes"
 	"go.opentelemetry.io/otel/trace"
@@ -45,15 +46,6 @@ func (l *fixture) wantIdle() {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not within 10 s", what)
-		}
-	}
-}
-
 func mustAcquire(t *testing.T, locks core.Locker, ctx context.Context, key string, opts ...core.Option) *core.Lease {
 	t.Helper()
 	lease, err := locks.Acquire(ctx, key, opts...)
@@ -63,14 +55,14 @@ func mustAcquire(t *testing.T, locks core.Locker, ctx context.Context, key strin
 	return lease
 }
 
-// waiter starts an Acquire without a timeout, and returns when it is waiting.
-func (l *fixture) waiter(locks core.Locker, ctx context.Context, key string) <-chan error {
+// startWaiter starts an Acquire without a timeout, and returns when it is waiting.
+func (l *fixture) startWaiter(locks core.Locker, ctx context.Context, key string) <-chan error {
 	l.t.Helper()
 	done := make(chan error, 1)
 	go func() {
 		done <- core.Do(ctx, locks, key, func(context.Context) error { return nil }, core.WithWait(core.Forever))
 	}()
-	eventually(l.t, "a waiter", func() bool { n, _ := l.sum("latchkit.waiting"); return n == 1 })
+	testwait.Until(l.t, "a waiter", func() bool { n, _ := l.sum("latchkit.waiting"); return n == 1 })
 	return done
 }
 
@@ -97,7 +89,7 @@ func TestEngine_OneLock(t *testing.T) {
 		attrFence.Int64(lease.Fence()), attrTTL.Float64(30))
 	wantNoAttributes(t, acquire, attrAttempts, attrFair, attrMaxWait, attrDegraded)
 	wantLink(t, l.span("lock.release"), linkAcquire, acquire.SpanContext())
-	if n, _ := l.records("latchkit.hold.duration", attrEnd.String("released")); n != 1 {
+	if n, _ := l.histogramTotals("latchkit.hold.duration", attrEnd.String("released")); n != 1 {
 		t.Errorf("%d holds", n)
 	}
 	l.wantIdle()
@@ -118,14 +110,14 @@ func TestEngine_Contended(t *testing.T) {
 			t.Fatal(err)
 		}
 		canceled, cancel := context.WithCancel(ctx)
-		done := l.waiter(locks, canceled, "k")
+		done := l.startWaiter(locks, canceled, "k")
 		cancel()
 		if err := <-done; !errors.Is(err, context.Canceled) {
 			t.Fatal(err)
 		}
 
 		outcomes := []core.Outcome{core.OutcomeAcquired, core.OutcomeContended, core.OutcomeTimeout, core.OutcomeCanceled}
-		for i, s := range l.named("lock.acquire") {
+		for i, s := range l.spansNamed("lock.acquire") {
 			wantAttributes(t, s, attrOutcome.String(string(outcomes[i])))
 			if s.Status().Code != codes.Unset {
 				t.Errorf("%s: status %v", outcomes[i], s.Status())
@@ -137,7 +129,7 @@ func TestEngine_Contended(t *testing.T) {
 		if n, _ := l.sum("latchkit.contentions"); n != 3 {
 			t.Errorf("%d contentions, want 3", n)
 		}
-		if _, waited := l.records("latchkit.acquire.duration", attrOutcome.String("timeout")); waited < .02 {
+		if _, waited := l.histogramTotals("latchkit.acquire.duration", attrOutcome.String("timeout")); waited < .02 {
 			t.Errorf("waited %v s", waited)
 		}
 		lease.Release(ctx)
@@ -150,18 +142,18 @@ func TestEngine_SuccessfulWait(t *testing.T) {
 	locks := l.locks(core.Local())
 	ctx := context.Background()
 	lease := mustAcquire(t, locks, ctx, "k")
-	served := l.waiter(locks, ctx, "k")
+	served := l.startWaiter(locks, ctx, "k")
 	lease.Release(ctx)
 	if err := <-served; err != nil {
 		t.Fatal(err)
 	}
 
-	s := l.named("lock.acquire")[1]
+	s := l.spansNamed("lock.acquire")[1]
 	wantAttributes(t, s, attrOutcome.String("acquired"))
 	wantNoAttributes(t, s, attrMaxWait)
-	waited, _ := value(s, attrWaited)
-	gate, _ := value(s, attrWaitedGate)
-	holder, _ := value(s, attrWaitedHolder)
+	waited, _ := spanAttribute(s, attrWaited)
+	gate, _ := spanAttribute(s, attrWaitedGate)
+	holder, _ := spanAttribute(s, attrWaitedHolder)
 	if parts := gate.AsFloat64() + holder.AsFloat64(); parts <= 0 || parts > waited.AsFloat64() {
 		t.Errorf("waited %v s, of that %v", waited.AsFloat64(), parts)
 	}
@@ -179,13 +171,13 @@ func TestEngine_Reentrancy(t *testing.T) {
 	locks := l.locks(core.Local())
 	outer := mustAcquire(t, locks, context.Background(), "k")
 	inner := mustAcquire(t, locks, outer.Context(), "k")
-	wantAttributes(t, l.named("lock.acquire")[1], attrReentry.Bool(true), attrFence.Int64(outer.Fence()))
+	wantAttributes(t, l.spansNamed("lock.acquire")[1], attrReentry.Bool(true), attrFence.Int64(outer.Fence()))
 	if n, _ := l.sum("latchkit.held"); n != 1 {
 		t.Errorf("held %d by one caller", n)
 	}
 	inner.Release(context.Background())
 	outer.Release(context.Background())
-	if n := len(l.named("lock.release")); n != 1 {
+	if n := len(l.spansNamed("lock.release")); n != 1 {
 		t.Errorf("%d releases", n)
 	}
 	l.wantIdle()
@@ -205,7 +197,7 @@ func TestEngine_PanicAndDoubleRelease(t *testing.T) {
 		t.Error(err)
 	}
 	l.wantIdle()
-	if n, _ := l.records("latchkit.hold.duration"); n != 2 {
+	if n, _ := l.histogramTotals("latchkit.hold.duration"); n != 2 {
 		t.Errorf("%d holds", n)
 	}
 }
@@ -216,7 +208,7 @@ func TestEngine_Loss(t *testing.T) {
 		locks := l.locks(core.Local())
 		lease := mustAcquire(t, locks, context.Background(), "k", core.WithTTL(200*time.Millisecond), core.WithoutRenewal())
 		<-lease.Context().Done()
-		eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("expired")); return n == 1 })
+		testwait.Until(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("expired")); return n == 1 })
 		if err := lease.Release(context.Background()); !errors.Is(err, core.ErrLost) {
 			t.Error(err)
 		}
@@ -229,7 +221,7 @@ func TestEngine_Loss(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-forced.Context().Done()
-		eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("forced")); return n == 1 })
+		testwait.Until(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("forced")); return n == 1 })
 		l.wantIdle()
 	})
 }
@@ -261,8 +253,8 @@ func (b hookedBackend) Release(ctx context.Context, h driver.Hold, after driver.
 	return b.Backend.Release(ctx, h, after)
 }
 
-// faulty returns a backend that is unavailable while down is set.
-func faulty(down *atomic.Bool) core.Backend {
+// newFaultyBackend returns a backend that is unavailable while down is set.
+func newFaultyBackend(down *atomic.Bool) core.Backend {
 	return hookedBackend{core.Local(), func(_ context.Context, h driver.Hold) error {
 		if down.Load() {
 			return fmt.Errorf("%w: owner %s of %q", driver.ErrUnsent, h.Owner, h.Key)
@@ -275,26 +267,26 @@ func TestEngine_Outage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFixture(t)
 		var down atomic.Bool
-		locks := l.locks(faulty(&down))
+		locks := l.locks(newFaultyBackend(&down))
 		ctx, request := l.tp.Tracer("test").Start(context.Background(), "request")
 		lease := mustAcquire(t, locks, ctx, "k", core.WithTTL(300*time.Millisecond))
 		first := l.span("lock.acquire").SpanContext()
-		eventually(t, "a renewal", func() bool { n, _ := l.records("latchkit.renewal.slack_ratio"); return n > 0 })
+		testwait.Until(t, "a renewal", func() bool { n, _ := l.histogramTotals("latchkit.renewal.slack_ratio"); return n > 0 })
 
 		down.Store(true)
 		if _, err := locks.Acquire(ctx, "other"); !errors.Is(err, core.ErrUnavailable) {
 			t.Fatal(err)
 		}
-		s := l.named("lock.acquire")[1]
+		s := l.spansNamed("lock.acquire")[1]
 		wantAttributes(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
 		if s.Status().Code != codes.Error || s.Status().Description != core.ErrUnavailable.Error() {
 			t.Errorf("status %v", s.Status())
 		}
 
 		<-lease.Context().Done()
-		eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("unavailable")); return n == 1 })
+		testwait.Until(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("unavailable")); return n == 1 })
 		synctest.Wait()
-		renewals := l.named("lock.renew")
+		renewals := l.spansNamed("lock.renew")
 		if n, _ := l.sum("latchkit.renewal.failures", attrErrorType.String("unavailable")); n == 0 || int(n) != len(renewals) {
 			t.Errorf("%d failures, %d spans", n, len(renewals))
 		}
@@ -345,7 +337,7 @@ func TestEngine_WaitDuringOutage(t *testing.T) {
 		l := newFixture(t)
 		var down atomic.Bool
 		down.Store(true)
-		locks := l.locks(faulty(&down))
+		locks := l.locks(newFaultyBackend(&down))
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 		defer cancel()
 		for _, ctx := range []context.Context{ctx, context.Background()} {
@@ -353,7 +345,7 @@ func TestEngine_WaitDuringOutage(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		for _, s := range l.named("lock.acquire") {
+		for _, s := range l.spansNamed("lock.acquire") {
 			wantAttributes(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
 		}
 		if n, _ := l.sum("latchkit.contentions"); n != 0 {
@@ -368,19 +360,19 @@ func TestEngine_SharedFallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFixture(t)
 		var down atomic.Bool
-		backend := fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler)))
+		backend := fallback.Wrap(newFaultyBackend(&down), fallback.WithLogger(slog.New(slog.DiscardHandler)))
 		first, second := l.locks(backend), l.locks(backend)
 		down.Store(true)
-		eventually(t, "the breaker to open", func() bool {
+		testwait.Until(t, "the breaker to open", func() bool {
 			lease, err := first.Acquire(context.Background(), "k")
 			if err == nil {
 				lease.Release(context.Background())
 			}
 			return err == nil
 		})
-		eventually(t, "both to hear of it", func() bool { return second.Breakers()[0].State == "open" })
+		testwait.Until(t, "the event to reach the second engine", func() bool { return second.Breakers()[0].State == "open" })
 		down.Store(false)
-		eventually(t, "the breaker to close", func() bool { return second.Breakers()[0].State == "closed" })
+		testwait.Until(t, "the breaker to close", func() bool { return second.Breakers()[0].State == "closed" })
 		if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String("closed"), attrTo.String("open")); n != 1 {
 			t.Errorf("%d transitions", n)
 		}
@@ -391,16 +383,16 @@ func TestEngine_Fallback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newFixture(t)
 		var down atomic.Bool
-		locks := l.locks(fallback.Wrap(faulty(&down), fallback.WithLogger(slog.New(slog.DiscardHandler))))
+		locks := l.locks(fallback.Wrap(newFaultyBackend(&down), fallback.WithLogger(slog.New(slog.DiscardHandler))))
 		mustAcquire(t, locks, context.Background(), "before").Release(context.Background())
 		down.Store(true)
 		var lease *core.Lease
-		eventually(t, "the breaker to open", func() (ok bool) {
+		testwait.Until(t, "the breaker to open", func() (ok bool) {
 			var err error
 			lease, err = locks.Acquire(context.Background(), "k")
 			return err == nil
 		})
-		all := l.named("lock.acquire")
+		all := l.spansNamed("lock.acquire")
 		s := all[len(all)-1]
 		wantAttributes(t, s, attrOutcome.String("acquired"), attrDegraded.Bool(true), attrFence.Int64(0))
 		if s.Status().Code != codes.Unset {
@@ -409,7 +401,7 @@ func TestEngine_Fallback(t *testing.T) {
 		if n, _ := l.sum("latchkit.fallback.grants", attrBackend.String("local"), attrReason.String("open")); n != 1 {
 			t.Errorf("%d grants", n)
 		}
-		eventually(t, "the breaker's word", func() bool { n, _ := l.sum("latchkit.breaker.state", attrState.String("open")); return n == 1 })
+		testwait.Until(t, "the breaker state in the metrics", func() bool { n, _ := l.sum("latchkit.breaker.state", attrState.String("open")); return n == 1 })
 		if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String("closed"), attrTo.String("open")); n != 1 {
 			t.Errorf("%d transitions", n)
 		}
@@ -449,11 +441,11 @@ func TestEngine_ReplayedOutcome(t *testing.T) {
 		}
 	}
 	for outcome, want := range map[string]uint64{"acquired": 1, "replayed": 2} {
-		if n, _ := l.records("latchkit.acquire.duration", attrOutcome.String(outcome)); n != want {
+		if n, _ := l.histogramTotals("latchkit.acquire.duration", attrOutcome.String(outcome)); n != want {
 			t.Errorf("%d %s, want %d", n, outcome, want)
 		}
 	}
-	wantAttributes(t, l.named("lock.acquire")[2], attrOutcome.String("replayed"), attrCompleted.Bool(true))
+	wantAttributes(t, l.spansNamed("lock.acquire")[2], attrOutcome.String("replayed"), attrCompleted.Bool(true))
 	if n, _ := l.sum("latchkit.contentions"); n != 0 {
 		t.Errorf("%d contentions", n)
 	}
@@ -473,14 +465,14 @@ func TestEngine_UnderLoad(t *testing.T) {
 		})
 	}
 	all.Wait()
-	if n, _ := l.records("latchkit.acquire.duration"); n != 480 {
+	if n, _ := l.histogramTotals("latchkit.acquire.duration"); n != 480 {
 		t.Errorf("%d acquires", n)
 	}
-	acquired, _ := l.records("latchkit.acquire.duration", attrOutcome.String("acquired"))
-	if holds, _ := l.records("latchkit.hold.duration"); holds != acquired {
+	acquired, _ := l.histogramTotals("latchkit.acquire.duration", attrOutcome.String("acquired"))
+	if holds, _ := l.histogramTotals("latchkit.hold.duration"); holds != acquired {
 		t.Errorf("%d holds of %d acquired", holds, acquired)
 	}
-	if n := len(l.named("lock.release")); n != int(acquired) {
+	if n := len(l.spansNamed("lock.release")); n != int(acquired) {
 		t.Errorf("%d releases of %d acquired", n, acquired)
 	}
 	l.wantIdle()

@@ -86,14 +86,14 @@ func order(key string) core.AcquireStart {
 // span returns the only ended span of that name.
 func (l *fixture) span(name string) sdktrace.ReadOnlySpan {
 	l.t.Helper()
-	all := l.named(name)
+	all := l.spansNamed(name)
 	if len(all) != 1 {
 		l.t.Fatalf("%d spans %q ended, want 1", len(all), name)
 	}
 	return all[0]
 }
 
-func (l *fixture) named(name string) (found []sdktrace.ReadOnlySpan) {
+func (l *fixture) spansNamed(name string) (found []sdktrace.ReadOnlySpan) {
 	for _, s := range l.spans.Ended() {
 		if s.Name() == name {
 			found = append(found, s)
@@ -102,7 +102,7 @@ func (l *fixture) named(name string) (found []sdktrace.ReadOnlySpan) {
 	return found
 }
 
-func value(s sdktrace.ReadOnlySpan, key attribute.Key) (attribute.Value, bool) {
+func spanAttribute(s sdktrace.ReadOnlySpan, key attribute.Key) (attribute.Value, bool) {
 	for _, a := range s.Attributes() {
 		if a.Key == key {
 			return a.Value, true
@@ -115,7 +115,7 @@ func value(s sdktrace.ReadOnlySpan, key attribute.Key) (attribute.Value, bool) {
 func wantAttributes(t *testing.T, s sdktrace.ReadOnlySpan, want ...attribute.KeyValue) {
 	t.Helper()
 	for _, w := range want {
-		if got, ok := value(s, w.Key); !ok || got != w.Value {
+		if got, ok := spanAttribute(s, w.Key); !ok || got != w.Value {
 			t.Errorf("%s: %s = %v (there: %v), want %v", s.Name(), w.Key, got.String(), ok, w.Value.String())
 		}
 	}
@@ -125,7 +125,7 @@ func wantAttributes(t *testing.T, s sdktrace.ReadOnlySpan, want ...attribute.Key
 func wantNoAttributes(t *testing.T, s sdktrace.ReadOnlySpan, keys ...attribute.Key) {
 	t.Helper()
 	for _, k := range keys {
-		if got, ok := value(s, k); ok {
+		if got, ok := spanAttribute(s, k); ok {
 			t.Errorf("%s: %s = %v, want none", s.Name(), k, got.String())
 		}
 	}
@@ -158,29 +158,29 @@ func (l *fixture) sum(name string, want ...attribute.KeyValue) (total int64, poi
 		l.t.Fatalf("%s is not a sum of int64", name)
 	}
 	for _, p := range data.DataPoints {
-		if matches(p.Attributes, want) {
+		if hasAttributes(p.Attributes, want) {
 			total, points = total+p.Value, points+1
 		}
 	}
 	return total, points
 }
 
-// records returns how many measurements with all of want a histogram holds, and their sum.
-func (l *fixture) records(name string, want ...attribute.KeyValue) (count uint64, sum float64) {
+// histogramTotals returns how many measurements with all of want a histogram holds, and their sum.
+func (l *fixture) histogramTotals(name string, want ...attribute.KeyValue) (count uint64, sum float64) {
 	l.t.Helper()
 	data, ok := l.collect()[name].(metricdata.Histogram[float64])
 	if !ok {
 		return 0, 0
 	}
 	for _, p := range data.DataPoints {
-		if matches(p.Attributes, want) {
+		if hasAttributes(p.Attributes, want) {
 			count, sum = count+p.Count, sum+p.Sum
 		}
 	}
 	return count, sum
 }
 
-func matches(set attribute.Set, want []attribute.KeyValue) bool {
+func hasAttributes(set attribute.Set, want []attribute.KeyValue) bool {
 	for _, w := range want {
 		if got, ok := set.Value(w.Key); !ok || got != w.Value {
 			return false

@@ -49,7 +49,7 @@ func TestNew_GlobalProviders(t *testing.T) {
 	spans, holds := len(l.spans.Ended()), 0
 	for range 2 {
 		begin(tracer, context.Background(), order("late")).acquired(core.AcquireEnd{}).release(context.Background(), nil)
-		n, _ := l.records("latchkit.hold.duration")
+		n, _ := l.histogramTotals("latchkit.hold.duration")
 		holds = int(n) - holds
 	}
 	if held, _ := l.sum("latchkit.held"); held != 0 {
@@ -144,7 +144,7 @@ func TestMetrics_LossByReason(t *testing.T) {
 		if n, _ := l.sum("latchkit.lost"); n != 1 {
 			t.Errorf("%s: lost %d in all", reason, n)
 		}
-		if n, _ := l.records("latchkit.hold.duration", attrEnd.String("lost")); n != 1 {
+		if n, _ := l.histogramTotals("latchkit.hold.duration", attrEnd.String("lost")); n != 1 {
 			t.Errorf("%s: %d holds that were lost", reason, n)
 		}
 	}
@@ -156,7 +156,7 @@ func TestMetrics_HoldDurationByEnd(t *testing.T) {
 	} {
 		l := newFixture(t)
 		begin(l, context.Background(), order("k")).acquired(core.AcquireEnd{}).end(cause, "")
-		if n, sum := l.records("latchkit.hold.duration", attrEnd.String(end)); n != 1 || sum != .02 {
+		if n, sum := l.histogramTotals("latchkit.hold.duration", attrEnd.String(end)); n != 1 || sum != .02 {
 			t.Errorf("%s: %d holds of %v s", end, n, sum)
 		}
 		if lost, _ := l.sum("latchkit.lost"); (lost == 1) != (end == "lost") {
@@ -176,7 +176,7 @@ func TestMetrics_Contention(t *testing.T) {
 	if n, _ := l.sum("latchkit.contentions", attrBackend.String("redis"), attrKind.String("exclusive"), attrName.String(unnamed)); n != 3 {
 		t.Errorf("%d contentions, want 3", n)
 	}
-	if n, sum := l.records("latchkit.acquire.duration", attrOutcome.String("timeout")); n != 2 || sum != 1.5 {
+	if n, sum := l.histogramTotals("latchkit.acquire.duration", attrOutcome.String("timeout")); n != 2 || sum != 1.5 {
 		t.Errorf("%d timeouts of %v s", n, sum)
 	}
 }
@@ -210,7 +210,7 @@ func TestWithName_TooManyNames(t *testing.T) {
 	if _, points := l.sum("latchkit.held"); points != maxClasses+1 {
 		t.Errorf("%d series, want %d", points, maxClasses+1)
 	}
-	if n, _ := l.records("latchkit.acquire.duration", attrName.String(other)); n != 50 {
+	if n, _ := l.histogramTotals("latchkit.acquire.duration", attrName.String(other)); n != 50 {
 		t.Errorf("%d of the rest", n)
 	}
 	if len(*reported) != 1 {

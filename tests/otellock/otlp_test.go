@@ -32,7 +32,7 @@ func TestOTLP(t *testing.T) {
 	var down atomic.Bool
 	var mu sync.Mutex
 	owners := map[string]bool{}
-	locks, err := core.New(hookedBackend{faulty(&down), func(_ context.Context, h driver.Hold) error {
+	locks, err := core.New(hookedBackend{newFaultyBackend(&down), func(_ context.Context, h driver.Hold) error {
 		mu.Lock()
 		defer mu.Unlock()
 		owners[h.Owner] = true
@@ -50,7 +50,7 @@ func TestOTLP(t *testing.T) {
 	if _, err := locks.Acquire(ctx, key); err == nil {
 		t.Fatal("acquired twice")
 	}
-	served := l.waiter(locks, ctx, key)
+	served := l.startWaiter(locks, ctx, key)
 	first.Release(ctx)
 	if err := <-served; err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	. "github.com/latchkit/latchkit/otellock"
 	"github.com/redis/go-redis/v9"
 	"go.opentelemetry.io/otel/codes"
@@ -41,7 +42,7 @@ func TestRedis_CommandsAreChildSpans(t *testing.T) {
 	lease := mustAcquire(t, l.locks(core.Redis(rdb)), context.Background(), "k")
 	lease.Release(context.Background())
 	for _, name := range []string{"lock.acquire", "lock.release"} {
-		if id := l.span(name).SpanContext().SpanID(); !seen.under(id) {
+		if id := l.span(name).SpanContext().SpanID(); !seen.ranUnder(id) {
 			t.Errorf("a hook of the client has seen no command under %s", name)
 		}
 	}
@@ -74,8 +75,8 @@ func TestRedis_Loss(t *testing.T) {
 		t.Fatal(err)
 	}
 	<-lease.Context().Done()
-	eventually(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("deleted")); return n == 1 })
-	eventually(t, "the renewal, which is told after it", func() bool { return len(l.named("lock.renew")) > 0 })
+	testwait.Until(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("deleted")); return n == 1 })
+	testwait.Until(t, "the span of the renewal, which follows the loss", func() bool { return len(l.spansNamed("lock.renew")) > 0 })
 	renew := l.span("lock.renew")
 	wantAttributes(t, renew, attrErrorType.String("lost"))
 	if renew.Status().Code != codes.Error {
@@ -103,7 +104,7 @@ func TestRedis_Down(t *testing.T) {
 	if _, err := locks.Acquire(context.Background(), "k", core.WithWait(200*time.Millisecond)); !errors.Is(err, core.ErrUnavailable) {
 		t.Fatal(err)
 	}
-	wantNoAttributes(t, l.named("lock.acquire")[1], attrWaitedHolder) // nobody holds the key
+	wantNoAttributes(t, l.spansNamed("lock.acquire")[1], attrWaitedHolder) // nobody holds the key
 	if n, _ := l.sum("latchkit.contentions"); n != 0 {
 		t.Errorf("%d contentions", n)
 	}
@@ -117,7 +118,7 @@ type hook struct {
 
 func (h *hook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
-		h.see(ctx)
+		h.recordSpan(ctx)
 		return next(ctx, cmd)
 	}
 }
@@ -128,18 +129,18 @@ func (*hook) DialHook(next redis.DialHook) redis.DialHook {
 
 func (h *hook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
-		h.see(ctx)
+		h.recordSpan(ctx)
 		return next(ctx, cmds)
 	}
 }
 
-func (h *hook) see(ctx context.Context) {
+func (h *hook) recordSpan(ctx context.Context) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ids = append(h.ids, trace.SpanContextFromContext(ctx).SpanID())
 }
 
-func (h *hook) under(id trace.SpanID) bool {
+func (h *hook) ranUnder(id trace.SpanID) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, seen := range h.ids {

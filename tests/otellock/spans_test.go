@@ -96,7 +96,7 @@ func TestSpans_Outcomes(t *testing.T) {
 			} else {
 				wantAttributes(t, s, attrErrorType.String(c.typ))
 			}
-			if n, _ := l.records("latchkit.acquire.duration", attrOutcome.String(string(c.outcome))); n != 1 {
+			if n, _ := l.histogramTotals("latchkit.acquire.duration", attrOutcome.String(string(c.outcome))); n != 1 {
 				t.Errorf("%d durations with that outcome", n)
 			}
 			if held, _ := l.sum("latchkit.held"); held != 0 {
@@ -131,13 +131,13 @@ func TestSpans_Renewals(t *testing.T) {
 	request.End()
 	renewal := core.Renewal{Backend: "redis", Key: "k", Mark: p.mark, TTL: 30 * time.Second, Slack: 20 * time.Second, Took: time.Second}
 	l.Renewed(renewal)
-	if len(l.named("lock.renew")) != 0 {
+	if len(l.spansNamed("lock.renew")) != 0 {
 		t.Error("a successful renewal has a span")
 	}
-	if n, sum := l.records("latchkit.renewal.slack"); n != 1 || sum != 20 {
+	if n, sum := l.histogramTotals("latchkit.renewal.slack"); n != 1 || sum != 20 {
 		t.Errorf("slack: %d records, sum %v", n, sum)
 	}
-	if n, sum := l.records("latchkit.renewal.slack_ratio"); n != 1 || sum < .66 || sum > .67 {
+	if n, sum := l.histogramTotals("latchkit.renewal.slack_ratio"); n != 1 || sum < .66 || sum > .67 {
 		t.Errorf("slack ratio: %d records, sum %v", n, sum)
 	}
 
@@ -155,7 +155,7 @@ func TestSpans_Renewals(t *testing.T) {
 	if n, _ := l.sum("latchkit.renewal.failures", attrErrorType.String("unavailable")); n != 1 {
 		t.Errorf("%d failures", n)
 	}
-	if n, _ := l.records("latchkit.renewal.slack"); n != 1 {
+	if n, _ := l.histogramTotals("latchkit.renewal.slack"); n != 1 {
 		t.Error("a failed renewal counts as slack")
 	}
 }
@@ -179,11 +179,11 @@ func TestWithHolderLink_InvalidNotes(t *testing.T) {
 	if note := l.Note(begin(l, context.Background(), order("k")).ctx); note != "" {
 		t.Errorf("note %q without WithHolderLink", note)
 	}
-	asked := newFixture(t, WithHolderLink())
+	linking := newFixture(t, WithHolderLink())
 	unsampled := trace.ContextWithSpanContext(context.Background(), trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: trace.TraceID{1}, SpanID: trace.SpanID{1},
 	}))
-	if note := asked.Note(unsampled); note != "" {
+	if note := linking.Note(unsampled); note != "" {
 		t.Errorf("note %q of an unsampled span", note)
 	}
 }
@@ -198,7 +198,7 @@ func TestWithKeyAttribute(t *testing.T) {
 	}
 	long := newFixture(t, WithKeyAttribute(func(key string) string { return key }))
 	begin(long, context.Background(), order(strings.Repeat("k", 10_000))).failed(core.AcquireEnd{Outcome: core.OutcomeContended})
-	if v, _ := value(long.span("lock.acquire"), attrKey); len(v.AsString()) != maxKey {
+	if v, _ := spanAttribute(long.span("lock.acquire"), attrKey); len(v.AsString()) != maxKey {
 		t.Errorf("a key of %d bytes", len(v.AsString()))
 	}
 	none := newFixture(t, WithKeyAttribute(func(string) string { return "" }))
@@ -246,7 +246,7 @@ func TestWithFilter_KeepsMetrics(t *testing.T) {
 		t.Fatalf("%d spans ended, the caller's perhaps", len(ended))
 	}
 	request.End()
-	if n, _ := l.records("latchkit.acquire.duration"); n != 1 {
+	if n, _ := l.histogramTotals("latchkit.acquire.duration"); n != 1 {
 		t.Errorf("%d durations", n)
 	}
 	begin(l, ctx, order("loud:1")).acquired(core.AcquireEnd{}).release(ctx, nil)

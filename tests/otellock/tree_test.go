@@ -25,14 +25,14 @@ func TestEngine_WaiterLinksToHolder(t *testing.T) {
 		"in another":          {there, there.locks(core.Redis(server.Client()))},
 	} {
 		holder := mustAcquire(t, locks, context.Background(), name)
-		acquires := here.named("lock.acquire")
+		acquires := here.spansNamed("lock.acquire")
 		by := acquires[len(acquires)-1].SpanContext()
-		served := c.waiter.waiter(c.locks, context.Background(), name)
+		served := c.waiter.startWaiter(c.locks, context.Background(), name)
 		holder.Release(context.Background())
 		if err := <-served; err != nil {
 			t.Fatal(err)
 		}
-		acquires = c.waiter.named("lock.acquire")
+		acquires = c.waiter.spansNamed("lock.acquire")
 		last := acquires[len(acquires)-1]
 		wantAttributes(t, last, attrOutcome.String("acquired"))
 		wantLink(t, last, linkHolder, by)

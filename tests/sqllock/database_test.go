@@ -24,6 +24,7 @@ import (
 	"gorm.io/gorm/logger"
 
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	"github.com/latchkit/latchkit/sqllock"
 )
 
@@ -60,11 +61,11 @@ type transaction struct {
 // onEachClient runs test in parallel on every database, through every client.
 func onEachClient(t *testing.T, test func(t *testing.T, db *database)) {
 	t.Parallel()
-	for _, engine := range engines(t) {
+	for _, engine := range databaseNames(t) {
 		for _, client := range clients[engine] {
 			t.Run(engine+"/"+client, func(t *testing.T) {
 				t.Parallel()
-				test(t, newDatabase(t, engine).withTables().through(client))
+				test(t, newDatabase(t, engine).withTables().withClient(client))
 			})
 		}
 	}
@@ -73,7 +74,7 @@ func onEachClient(t *testing.T, test func(t *testing.T, db *database)) {
 // onEachEngine runs test in parallel on every database, through database/sql.
 func onEachEngine(t *testing.T, test func(t *testing.T, db *database)) {
 	t.Parallel()
-	for _, engine := range engines(t) {
+	for _, engine := range databaseNames(t) {
 		t.Run(engine, func(t *testing.T) {
 			t.Parallel()
 			test(t, newDatabase(t, engine).withTables())
@@ -163,8 +164,8 @@ func (db *database) withTables() *database {
 	return db
 }
 
-// through makes the transactions of begin use another client than database/sql.
-func (db *database) through(client string) *database {
+// withClient makes the transactions of begin use another client than database/sql.
+func (db *database) withClient(client string) *database {
 	switch client {
 	case "pgx":
 		db.usePgx()
@@ -272,7 +273,7 @@ func (db *database) wantRows(table string, want int) {
 // cannot report that, so there it returns when a second transaction has begun.
 func (db *database) waitUntilBlocked() {
 	db.t.Helper()
-	waitFor(db.t, "a blocked statement", func() bool {
+	testwait.Until(db.t, "a blocked statement", func() bool {
 		switch db.dialect {
 		case sqllock.Postgres:
 			return db.queryInt(`SELECT count(*) FROM pg_stat_activity

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // deployment is a Redis, a database and the instances of the payment service that share them.
@@ -41,7 +42,7 @@ func (d *deployment) instanceB() *instance { return d.b }
 
 // sendUntilHandled sends p to instance A with a fault, again if the lock rejects it.
 func (d *deployment) sendUntilHandled(t *testing.T, p payment, fault string) {
-	waitFor(t, "the payment's commit", func() bool {
+	testwait.Until(t, "the payment's commit", func() bool {
 		p.try(d.a, fault)
 		return d.charges(p) > 0
 	})
@@ -54,7 +55,7 @@ func (d *deployment) charges(p payment) int {
 // retryDuring retries p on instance B, and calls unblock once B's handler has started.
 func (d *deployment) retryDuring(t *testing.T, p payment, unblock func()) (string, error) {
 	retry := async(func() (string, error) { return p.retry(d.instanceB) })
-	waitFor(t, "the retry to pass the lock", func() bool { return d.b.count("handling "+p.key) > 0 })
+	testwait.Until(t, "the retry to pass the lock", func() bool { return d.b.count("handling "+p.key) > 0 })
 	unblock()
 	return retry()
 }
@@ -83,13 +84,13 @@ var faults = []struct {
 			}
 			return struct{}{}, nil
 		})
-		waitFor(t, "the pause", func() bool { return d.a.count("pausing") > pauses })
+		testwait.Until(t, "the pause", func() bool { return d.a.count("pausing") > pauses })
 		receipt, err := d.retryDuring(t, p, func() { must(t, d.a.process.Signal(syscall.SIGCONT)) })
 		first()
 		return receipt, err
 	}},
 	{"FLUSHALL", "redis", false, func(t *testing.T, d *deployment, p payment) (string, error) {
-		waitFor(t, "the stored response", func() bool {
+		testwait.Until(t, "the stored response", func() bool {
 			_, replayed, _ := p.try(d.a, "")
 			return replayed
 		})
@@ -104,17 +105,17 @@ var faults = []struct {
 	{"the reply to COMMIT is lost", "redis", true, func(t *testing.T, d *deployment, p payment) (string, error) {
 		fault := d.proxy.loseNextCommitReply()
 		d.sendUntilHandled(t, p, "")
-		waitFor(t, "the lost reply", fault.done.Load)
+		testwait.Until(t, "the lost reply", fault.done.Load)
 		return p.retry(d.instanceB)
 	}},
 	{"COMMIT arrives after the retry has begun", "redis", true, func(t *testing.T, d *deployment, p payment) (string, error) {
 		fault := d.proxy.delayNextCommit()
-		waitFor(t, "the delayed COMMIT", func() bool {
+		testwait.Until(t, "the delayed COMMIT", func() bool {
 			p.try(d.a, "")
 			return d.proxy.nextFault.Load() == nil
 		})
 		receipt, err := d.retryDuring(t, p, func() { close(fault.deliver) })
-		waitFor(t, "the late COMMIT", fault.done.Load)
+		testwait.Until(t, "the late COMMIT", fault.done.Load)
 		return receipt, err
 	}},
 }

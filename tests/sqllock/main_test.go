@@ -22,9 +22,9 @@ import (
 
 // The servers are started on first use and shared by all tests.
 var (
-	startPostgres  = shared(func() (*sqltest.Server, error) { return sqltest.StartPostgres(sqltest.PostgresOptions{}) })
-	startMariaDB   = shared(sqltest.StartMariaDB)
-	startPgBouncer = shared(func() (*sqltest.Server, error) {
+	startPostgres  = startOnce(func() (*sqltest.Server, error) { return sqltest.StartPostgres(sqltest.PostgresOptions{}) })
+	startMariaDB   = startOnce(sqltest.StartMariaDB)
+	startPgBouncer = startOnce(func() (*sqltest.Server, error) {
 		postgres, err := startPostgres()
 		if err != nil {
 			return nil, err
@@ -35,7 +35,7 @@ var (
 	startedServers = make(chan *sqltest.Server, 3)
 )
 
-func shared(start func() (*sqltest.Server, error)) func() (*sqltest.Server, error) {
+func startOnce(start func() (*sqltest.Server, error)) func() (*sqltest.Server, error) {
 	return sync.OnceValues(func() (*sqltest.Server, error) {
 		server, err := start()
 		if err == nil {
@@ -63,8 +63,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// engines returns the databases to test on.
-func engines(t *testing.T) []string {
+// databaseNames returns the databases to test on.
+func databaseNames(t *testing.T) []string {
 	names := []string{"postgres"}
 	if listed := os.Getenv("LATCHKIT_DATABASES"); listed != "" {
 		names = strings.Split(listed, ",")
@@ -102,16 +102,6 @@ func wantError(t *testing.T, err error, targets ...error) {
 	for _, target := range targets {
 		if !errors.Is(err, target) {
 			t.Errorf("got error %v, want %v", err, target)
-		}
-	}
-}
-
-// waitFor polls until done reports true.
-func waitFor(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
 		}
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 var stormDuration = flag.Duration("storm.duration", 0, "how long TestStorm goes on after it has injected each fault once")
@@ -23,7 +25,7 @@ const (
 // TestStorm has clients pay a few orders and retry, while faults strike in random order. It is not
 // parallel, because it crashes the servers that the other tests share.
 func TestStorm(t *testing.T) {
-	for _, engine := range engines(t) {
+	for _, engine := range databaseNames(t) {
 		if engine == "sqlite" {
 			continue // it has no server to crash
 		}
@@ -119,7 +121,7 @@ func runStorm(t *testing.T, db *database, protection string) (receipts []string)
 			must(t, victim.process.Signal(syscall.SIGCONT))
 		},
 		func() { must(t, d.redis.FlushAll(t.Context()).Err()) },
-		func() { waitFor(t, "a lost reply to COMMIT", d.proxy.loseNextCommitReply().done.Load) },
+		func() { testwait.Until(t, "a lost reply to COMMIT", d.proxy.loseNextCommitReply().done.Load) },
 		func() {
 			server := db.server
 			if db.engine == "pgbouncer" {
@@ -130,7 +132,7 @@ func runStorm(t *testing.T, db *database, protection string) (receipts []string)
 	}
 	waitForTraffic := func() {
 		target := paid.Load() + 5 + rand.N[int64](10)
-		waitFor(t, "more payments", func() bool { return paid.Load() >= target })
+		testwait.Until(t, "more payments", func() bool { return paid.Load() >= target })
 	}
 
 	for end, over := time.Now().Add(*stormDuration), false; !over; over = time.Now().After(end) {
