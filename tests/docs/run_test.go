@@ -81,7 +81,7 @@ func checkCommand(t *testing.T, words []string, listen string, locks *core.Locks
 			_, err := os.Stat(filepath.Join(root, words[2], "main_test.go"))
 			return err
 		}
-		return runCommand(t, words[0], words[1:]...)
+		return runCommand(t, buildPackage(t, words[2]), words[3:]...)
 	case "go get", "go install":
 		path, _, _ := strings.Cut(words[2], "@")
 		folder, ours := strings.CutPrefix(path, module)
@@ -170,29 +170,6 @@ func runUntilFirstLine(t *testing.T, program string, args ...string) error {
 	_ = cmd.Wait()
 	return err
 }
-
-// buildPackage returns the path of a package's executable in the build cache, which saves linking
-// it again. The first go run reports a temporary path that it deletes, and the second the cached one.
-func buildPackage(t *testing.T, args ...string) string {
-	t.Helper()
-	for range 2 {
-		cmd := exec.CommandContext(t.Context(), "go", append([]string{"run", "-exec", "echo"}, args...)...)
-		cmd.Dir = root
-		var stderr bytes.Buffer
-		cmd.Stderr = &stderr
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("%v\n%s", err, &stderr)
-		}
-		if program := strings.TrimSpace(string(out)); fileExists(program) {
-			return program
-		}
-	}
-	t.Fatalf("go run did not cache the executable of %v", args)
-	return ""
-}
-
-func fileExists(file string) bool { _, err := os.Stat(file); return err == nil }
 
 // The documented nightly job runs on one of three instances. Each tries once, whatever the hour.
 func TestNightlyJob_RunsOnce(t *testing.T) {

@@ -2,14 +2,12 @@ package docs
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -198,69 +196,4 @@ func startService(t *testing.T, addr string, cmd *exec.Cmd, env ...string) proce
 		case <-time.After(10 * time.Millisecond):
 		}
 	}
-}
-
-// programPrelude is added to each program: its addresses, a way to exit, and slow orders that
-// last until shortly after SIGTERM.
-const programPrelude = `package main
-
-import (
-	"os"
-	"os/signal"
-	"strings"
-	"syscall"
-	"time"
-)
-
-var docRedis, docListen = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN")
-
-func exit() { os.Exit(0) }
-
-var terminated = make(chan os.Signal, 1) // registered in init, so that no signal is missed
-
-func init() { signal.Notify(terminated, syscall.SIGTERM) }
-
-func paid(order string) string {
-	if strings.HasPrefix(order, "slow") {
-		<-terminated
-		time.Sleep(200 * time.Millisecond)
-	}
-	return order
-}
-`
-
-var programRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen",
-	`c.Param("order")`, `paid(c.Param("order"))`, `r.PathValue("order")`, `paid(r.PathValue("order"))`)
-
-// buildProgram builds a block that is a program.
-func buildProgram(t *testing.T, b block) string {
-	t.Helper()
-	name := fmt.Sprintf("doc-%s-%d", strings.NewReplacer("/", "-", ".", "-").Replace(b.page), b.line)
-	return build(t, name, map[string]string{"main.go": programRewrites.Replace(b.text), "prelude.go": programPrelude})
-}
-
-// build compiles files and returns the executable. An overlay places them in this module, so they use
-// its requirements without being written there.
-func build(t *testing.T, name string, files map[string]string) string {
-	t.Helper()
-	base, err := filepath.Abs(root)
-	if err != nil {
-		t.Fatal(err)
-	}
-	dir, overlay := t.TempDir(), map[string]string{}
-	write := func(file, text string) string {
-		real := filepath.Join(dir, file)
-		if err := os.WriteFile(real, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return real
-	}
-	for file, text := range files {
-		overlay[filepath.Join(base, "tests", "docs", name, file)] = write(file, text)
-	}
-	list, err := json.Marshal(map[string]any{"Replace": overlay})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return buildPackage(t, "-overlay", write("overlay.json", string(list)), "./tests/docs/"+name)
 }

@@ -1,0 +1,118 @@
+package docs
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// programPrelude is added to each program: its addresses, a way to exit, and slow orders that
+// last until shortly after SIGTERM.
+const programPrelude = `package main
+
+import (
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+)
+
+var docRedis, docListen = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN")
+
+func exit() { os.Exit(0) }
+
+var terminated = make(chan os.Signal, 1) // registered in init, so that no signal is missed
+
+func init() { signal.Notify(terminated, syscall.SIGTERM) }
+
+func paid(order string) string {
+	if strings.HasPrefix(order, "slow") {
+		<-terminated
+		time.Sleep(200 * time.Millisecond)
+	}
+	return order
+}
+`
+
+var programRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen",
+	`c.Param("order")`, `paid(c.Param("order"))`, `r.PathValue("order")`, `paid(r.PathValue("order"))`)
+
+// buildProgram builds a block that is a program.
+func buildProgram(t *testing.T, b block) string {
+	t.Helper()
+	name := fmt.Sprintf("doc-%s-%d", strings.NewReplacer("/", "-", ".", "-").Replace(b.page), b.line)
+	return build(t, name, map[string]string{"main.go": programRewrites.Replace(b.text), "prelude.go": programPrelude})
+}
+
+// build compiles files and returns the executable. An overlay places them in this module, so they use
+// its requirements without being written there.
+func build(t *testing.T, name string, files map[string]string) string {
+	t.Helper()
+	base, err := filepath.Abs(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir, overlay := t.TempDir(), map[string]string{}
+	write := func(file, text string) string {
+		real := filepath.Join(dir, file)
+		if err := os.WriteFile(real, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return real
+	}
+	for file, text := range files {
+		overlay[filepath.Join(base, "tests", "docs", name, file)] = write(file, text)
+	}
+	list, err := json.Marshal(map[string]any{"Replace": overlay})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return buildPackage(t, "./tests/docs/"+name, "-overlay", write("overlay.json", string(list)))
+}
+
+// executables maps a package to its *executable, so that parallel tests link it only once.
+var executables sync.Map
+
+type executable struct {
+	mu   sync.Mutex
+	path string // empty until it is built
+}
+
+// buildPackage returns the path of a package's executable in the build cache.
+func buildPackage(t *testing.T, pkg string, flags ...string) string {
+	t.Helper()
+	entry, _ := executables.LoadOrStore(pkg, new(executable))
+	exe := entry.(*executable)
+	exe.mu.Lock()
+	defer exe.mu.Unlock()
+	if exe.path != "" {
+		return exe.path
+	}
+
+	// The first go run reports a temporary path that it deletes, and the second the cached one.
+	args := append(append([]string{"run", "-exec", "echo"}, flags...), pkg)
+	for range 2 {
+		var stderr bytes.Buffer
+		cmd := exec.CommandContext(t.Context(), "go", args...)
+		cmd.Dir, cmd.Stderr = root, &stderr
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatalf("%v\n%s", err, &stderr)
+		}
+
+		path := strings.TrimSpace(string(out))
+		if _, err := os.Stat(path); err == nil {
+			exe.path = path
+			return path
+		}
+	}
+	t.Fatalf("go run did not cache the executable of %s", pkg)
+	return ""
+}
