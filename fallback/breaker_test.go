@@ -18,10 +18,10 @@ import (
 )
 
 func TestBreaker_IgnoresContentionCancellationAndDenial(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
-		held := acquire(t, engine(t, s), "k")
+		locks := newEngine(t, fallback.Wrap(s))
+		held := acquire(t, newEngine(t, s), "k")
 		for range 100 {
 			if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
 				t.Fatal(err)
@@ -40,7 +40,7 @@ func TestBreaker_IgnoresContentionCancellationAndDenial(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		s.set("", none)
-		if got := states(locks)[""]; got != "closed" {
+		if got := breakerStates(locks)[""]; got != "closed" {
 			t.Errorf("the breaker is %s", got)
 		}
 		release(t, held)
@@ -48,38 +48,38 @@ func TestBreaker_IgnoresContentionCancellationAndDenial(t *testing.T) {
 }
 
 func TestBreaker_OpensDespiteShortDeadlines(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		s.set("", hung)
-		locks := engine(t, fallback.Wrap(s))
-		for began := time.Now(); ; {
+		locks := newEngine(t, fallback.Wrap(s))
+		for start := time.Now(); ; {
 			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-			lease, err := locks.Acquire(ctx, fmt.Sprint(time.Since(began)))
+			lease, err := locks.Acquire(ctx, fmt.Sprint(time.Since(start)))
 			cancel()
 			if err == nil {
 				if !lease.Degraded() || lease.Fence() != 0 {
 					t.Errorf("degraded %v, fence %d", lease.Degraded(), lease.Fence())
 				}
 				release(t, lease)
-				t.Logf("served after %v", time.Since(began))
+				t.Logf("served after %v", time.Since(start))
 				return
 			}
-			if time.Since(began) > 10*time.Second {
-				t.Fatalf("after %v: %v", time.Since(began), err)
+			if time.Since(start) > 10*time.Second {
+				t.Fatalf("after %v: %v", time.Since(start), err)
 			}
 		}
 	})
 }
 
 func TestBreaker_OpensAndClosesRepeatedly(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		s.set("", down)
-		locks := engine(t, fallback.Wrap(s)) // New works
-		for range 3 {                        // and the breaker opens in the same way each time
-			began := time.Now()
+		locks := newEngine(t, fallback.Wrap(s)) // New works
+		for range 3 {                           // and the breaker opens in the same way each time
+			start := time.Now()
 			lease := acquire(t, locks, "k")
-			if took := time.Since(began); took > 500*time.Millisecond || !lease.Degraded() || lease.Fence() != 0 {
+			if took := time.Since(start); took > 500*time.Millisecond || !lease.Degraded() || lease.Fence() != 0 {
 				t.Errorf("after %v: degraded %v, fence %d", took, lease.Degraded(), lease.Fence())
 			}
 			if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
@@ -99,9 +99,9 @@ func TestBreaker_OpensAndClosesRepeatedly(t *testing.T) {
 }
 
 func TestBreaker_IgnoresShortGlitch(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
+		locks := newEngine(t, fallback.Wrap(s))
 		s.set("", full)
 		time.AfterFunc(60*time.Millisecond, func() { s.set("", none) })
 		var wg sync.WaitGroup
@@ -115,7 +115,7 @@ func TestBreaker_IgnoresShortGlitch(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		if got := states(locks)[""]; got != "closed" {
+		if got := breakerStates(locks)[""]; got != "closed" {
 			t.Errorf("the breaker is %s", got)
 		}
 	})
@@ -125,14 +125,14 @@ func TestBreaker_StateIsKnownBeforeFirstLock(t *testing.T) {
 	rdb := downRedis()
 	defer rdb.Close()
 	for _, store := range []core.Backend{newStore(), core.Redis(rdb)} {
-		wantState(t, engine(t, fallback.Wrap(store)), "", "closed")
+		wantState(t, newEngine(t, fallback.Wrap(store)), "", "closed")
 	}
 }
 
 func TestBreaker_IgnoresMissingReplicas(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
+		locks := newEngine(t, fallback.Wrap(s))
 		for range 20 {
 			if _, err := locks.Acquire(t.Context(), "a", core.WithReplicas(1, time.Second)); !errors.Is(err, core.ErrUnavailable) {
 				t.Fatal(err)
@@ -156,11 +156,11 @@ func TestBreaker_IgnoresMissingReplicas(t *testing.T) {
 // Restarted RedLock nodes grant nothing for a while. Nor may this process, because earlier locks
 // may still be held.
 func TestBreaker_ClosesDuringQuarantine(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
+		locks := newEngine(t, fallback.Wrap(s))
 		lease := acquire(t, locks, "k")
-		open(t, s, locks, quarantined)
+		openBreaker(t, s, locks, quarantined)
 		wantState(t, locks, "", "closed")
 		if _, err := locks.Acquire(t.Context(), "other"); !errors.Is(err, core.ErrUnavailable) {
 			t.Errorf("got %v", err)
@@ -170,10 +170,10 @@ func TestBreaker_ClosesDuringQuarantine(t *testing.T) {
 }
 
 func TestBreaker_IgnoresGlitchesBetweenRefusals(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
-		defer release(t, acquire(t, engine(t, s), "k"))
+		locks := newEngine(t, fallback.Wrap(s))
+		defer release(t, acquire(t, newEngine(t, s), "k"))
 		for range 3 {
 			s.set("", down)
 			time.AfterFunc(5*time.Millisecond, func() { s.set("", none) })
@@ -189,9 +189,9 @@ func TestBreaker_IgnoresGlitchesBetweenRefusals(t *testing.T) {
 }
 
 func TestBreaker_IgnoresInconclusiveErrors(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s), core.WithTTL(time.Second))
+		locks := newEngine(t, fallback.Wrap(s), core.WithTTL(time.Second))
 		renewed, released := acquire(t, locks, "renewed"), acquire(t, locks, "released")
 
 		s.set("", migrating)
@@ -209,13 +209,13 @@ func TestBreaker_IgnoresInconclusiveErrors(t *testing.T) {
 
 // The server is no longer down, but this process cannot use it. Local locks would now be second holders.
 func TestBreaker_ClosesWithoutEvidenceOfOutage(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
-		open(t, s, locks, migrating)
+		locks := newEngine(t, fallback.Wrap(s))
+		openBreaker(t, s, locks, migrating)
 
 		time.Sleep(3 * time.Second)
-		if state := states(locks)[""]; state != "open" {
+		if state := breakerStates(locks)[""]; state != "open" {
 			t.Errorf("after one inconclusive probe the breaker is %s", state)
 		}
 		time.Sleep(2 * time.Second)
@@ -226,10 +226,10 @@ func TestBreaker_ClosesWithoutEvidenceOfOutage(t *testing.T) {
 }
 
 func TestBackend_States(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		c := newCluster()
 		b := fallback.Wrap(c).(*fallback.Backend)
-		locks := engine(t, b)
+		locks := newEngine(t, b)
 		release(t, acquire(t, locks, "b1"))
 		if state := b.State(); state != gobreaker.StateClosed {
 			t.Errorf("State() = %v before the outage", state)
@@ -251,9 +251,9 @@ func TestBackend_States(t *testing.T) {
 
 // Once the breaker is open, waiting callers are served locally or sleep. They do not poll the server.
 func TestBreaker_OpenStopsCallsToServer(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithDrain(10*time.Second)))
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithDrain(10*time.Second)))
 		s.set("", down)
 		_, _ = locks.Acquire(t.Context(), "opens the breaker")
 

@@ -17,10 +17,10 @@ import (
 
 // The old master never returns, and the new one has not received the latest locks.
 func TestFailover_LeasesMoveToNewMaster(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		c := newCluster()
-		var reported alarms
-		locks, elsewhere := engine(t, fallback.Wrap(c, reported.option())), engine(t, c)
+		var reported degradations
+		locks, elsewhere := newEngine(t, fallback.Wrap(c, reported.option())), newEngine(t, c)
 		c.set("a", down)
 		var leases []*core.Lease
 		for i := range 20 {
@@ -39,7 +39,7 @@ func TestFailover_LeasesMoveToNewMaster(t *testing.T) {
 			release(t, lease)
 		}
 		if n := reported.count(fallback.TakenElsewhere); n > 0 {
-			t.Errorf("%d alarms", n)
+			t.Errorf("%d keys were reported as taken elsewhere", n)
 		}
 	})
 }
@@ -47,9 +47,9 @@ func TestFailover_LeasesMoveToNewMaster(t *testing.T) {
 // A local lease's key moves to a healthy node. The next renewal stores it there, but arrives after
 // the release.
 func TestFailover_ReleaseOvertakesRenewal(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := distant{newCluster()}
-		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s.memory)
+	onFakeClock(t, func(t *testing.T) {
+		s := delayedAcquireCluster{newCluster()}
+		locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s.memory)
 		s.set("k", down)
 		lease := acquire(t, locks, "k")
 		s.store.mu.Lock()
@@ -68,9 +68,9 @@ func TestFailover_ReleaseOvertakesRenewal(t *testing.T) {
 }
 
 func TestCluster_OneBreakerPerNode(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		c := newCluster()
-		locks := engine(t, fallback.Wrap(c))
+		locks := newEngine(t, fallback.Wrap(c))
 		c.set("a", down)
 		a, b := acquire(t, locks, "a1"), acquire(t, locks, "b1")
 		if !a.Degraded() || b.Degraded() {
@@ -87,20 +87,20 @@ func TestCluster_OneBreakerPerNode(t *testing.T) {
 
 // One key's slot is migrating at recovery. All other keys are resynced at once, and that one later.
 func TestResync_SkipsMigratingSlot(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
-		open(t, s, locks, down)
+		locks := newEngine(t, fallback.Wrap(s))
+		openBreaker(t, s, locks, down)
 		lease := acquire(t, locks, "moved", core.WithTTL(time.Minute))
 		s.set("moved", migrating)
 		s.set("", none)
 		wantState(t, locks, "", "closed")
 		if other := acquire(t, locks, "other"); other.Degraded() {
-			t.Error("another key is locked here only")
+			t.Error("another key is locked only locally")
 		}
 		s.set("moved", none)
 		time.Sleep(2 * time.Second)
-		if _, err := engine(t, s).Acquire(t.Context(), "moved"); !errors.Is(err, core.ErrNotAcquired) {
+		if _, err := newEngine(t, s).Acquire(t.Context(), "moved"); !errors.Is(err, core.ErrNotAcquired) {
 			t.Errorf("another process may have the key: %v", err)
 		}
 		release(t, lease)
@@ -110,7 +110,7 @@ func TestResync_SkipsMigratingSlot(t *testing.T) {
 // deferResync makes the slot of "k" migrate during recovery, so that the key is resynced later.
 func deferResync(t *testing.T, s *store, locks *core.Locks) {
 	t.Helper()
-	open(t, s, locks, down)
+	openBreaker(t, s, locks, down)
 	early := acquire(t, locks, "k")
 	s.set("k", migrating)
 	s.set("", none)
@@ -121,9 +121,9 @@ func deferResync(t *testing.T, s *store, locks *core.Locks) {
 
 // Just as the deferred resync runs, a caller acquires the key and retries after a lost reply.
 func TestResync_DeferredKeepsRetriedGrant(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(lossy{s, map[string]bool{}})), engine(t, s)
+		locks, elsewhere := newEngine(t, fallback.Wrap(lostReplyStore{s, map[string]bool{}})), newEngine(t, s)
 		deferResync(t, s, locks)
 		time.Sleep(980 * time.Millisecond)
 		lease := acquire(t, locks, "k")
@@ -136,9 +136,9 @@ func TestResync_DeferredKeepsRetriedGrant(t *testing.T) {
 }
 
 func TestResync_DeferredDoesNotUndoForceRelease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s)
+		locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s)
 		deferResync(t, s, locks)
 		lease := acquire(t, locks, "k")
 		if err := elsewhere.ForceRelease(t.Context(), "k"); err != nil {
@@ -153,11 +153,11 @@ func TestResync_DeferredDoesNotUndoForceRelease(t *testing.T) {
 // The key has moved to a healthy node that does not have the lock, and that may fail briefly at the
 // completion.
 func TestFailover_CompletionReachesNewMaster(t *testing.T) {
-	for name, early := range map[string]bool{"locked here": false, "carried over": true} {
+	for name, early := range map[string]bool{"locked locally": false, "carried over": true} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				c := newCluster()
-				locks := engine(t, fallback.Wrap(c), core.WithTTL(6*time.Second))
+				locks := newEngine(t, fallback.Wrap(c), core.WithTTL(6*time.Second))
 				var lease *core.Lease
 				if early {
 					lease = acquire(t, locks, "a1")
@@ -178,7 +178,7 @@ func TestFailover_CompletionReachesNewMaster(t *testing.T) {
 				}
 				_ = lease.ReleaseAfter(t.Context(), time.Hour)
 				time.Sleep(time.Second)
-				if _, err := engine(t, c).Acquire(t.Context(), "a1"); !errors.Is(err, core.ErrNotAcquired) {
+				if _, err := newEngine(t, c).Acquire(t.Context(), "a1"); !errors.Is(err, core.ErrNotAcquired) {
 					t.Errorf("another process gets %v", err)
 				}
 			})
@@ -187,9 +187,9 @@ func TestFailover_CompletionReachesNewMaster(t *testing.T) {
 }
 
 func TestFailover_RenewalStoresLeaseOnNewMaster(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		c := newCluster()
-		locks := engine(t, fallback.Wrap(c, fallback.WithBreaker(gobreaker.Settings{Timeout: time.Minute,
+		locks := newEngine(t, fallback.Wrap(c, fallback.WithBreaker(gobreaker.Settings{Timeout: time.Minute,
 			ReadyToTrip: func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= 3 }})))
 		lease := acquire(t, locks, "a1", core.WithTTL(6*time.Second))
 		c.set("a", down)
@@ -203,7 +203,7 @@ func TestFailover_RenewalStoresLeaseOnNewMaster(t *testing.T) {
 		if err := lease.Context().Err(); err != nil {
 			t.Error(context.Cause(lease.Context()))
 		}
-		if _, err := engine(t, c).Acquire(t.Context(), "a1"); !errors.Is(err, core.ErrNotAcquired) {
+		if _, err := newEngine(t, c).Acquire(t.Context(), "a1"); !errors.Is(err, core.ErrNotAcquired) {
 			t.Errorf("another process gets %v", err)
 		}
 		release(t, lease)
@@ -213,9 +213,9 @@ func TestFailover_RenewalStoresLeaseOnNewMaster(t *testing.T) {
 // The new master tells two renewals that the lease is gone. One stores it before the other gets its
 // reply.
 func TestFailover_ConcurrentRenewals(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		c := newCluster()
-		locks := engine(t, fallback.Wrap(c))
+		locks := newEngine(t, fallback.Wrap(c))
 		c.set("a", down)
 		lease := acquire(t, locks, "a1")
 		c.mu.Lock()

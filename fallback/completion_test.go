@@ -14,11 +14,11 @@ import (
 )
 
 func TestClose_WaitsUntilCompletionIsStored(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
+		locks := newEngine(t, fallback.Wrap(s))
 		lease := acquire(t, locks, "order:42")
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		if err := lease.ReleaseAfter(t.Context(), time.Hour); err != nil {
 			t.Error(err)
 		}
@@ -28,18 +28,18 @@ func TestClose_WaitsUntilCompletionIsStored(t *testing.T) {
 		if err := locks.Close(ctx); err != nil {
 			t.Error(err)
 		}
-		if _, err := engine(t, s).Acquire(t.Context(), "order:42"); !errors.Is(err, core.ErrNotAcquired) {
+		if _, err := newEngine(t, s).Acquire(t.Context(), "order:42"); !errors.Is(err, core.ErrNotAcquired) {
 			t.Errorf("the work is done, and another process gets %v", err)
 		}
 	})
 }
 
 func TestComplete_DuringOutage(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s)
+		locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s)
 		before := acquire(t, locks, "before")
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		during := acquire(t, locks, "during")
 		for _, lease := range []*core.Lease{before, during} {
 			if err := lease.Complete(t.Context(), []byte("result"), time.Minute); err != nil {
@@ -56,11 +56,11 @@ func TestComplete_DuringOutage(t *testing.T) {
 				}
 			}
 		}
-		remembered("here", locks)
+		remembered("this process", locks)
 		s.restart()
 		s.set("", none)
 		wantState(t, locks, "", "closed")
-		remembered("here, later", locks)
+		remembered("this process, later", locks)
 		remembered("elsewhere", elsewhere)
 		if err := elsewhere.ForceRelease(t.Context(), "during"); err != nil {
 			t.Error(err)
@@ -77,10 +77,10 @@ func TestComplete_DuringOutage(t *testing.T) {
 func TestComplete_AsOutageBegins(t *testing.T) {
 	for name, f := range map[string]fault{"it hangs": hung, "it is down": down} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				s := newStore()
 				b := fallback.Wrap(s)
-				one, two := engine(t, b), engine(t, b)
+				one, two := newEngine(t, b), newEngine(t, b)
 				lease := acquire(t, one, "order:42")
 				s.set("", f)
 				go func() { _ = lease.Complete(context.Background(), nil, time.Hour) }()
@@ -117,14 +117,14 @@ func TestComplete_ReachesServerAfterOutage(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				s := newStore()
-				locks := engine(t, fallback.Wrap(s))
+				locks := newEngine(t, fallback.Wrap(s))
 				if c.before != nil {
 					c.before(s)
 				}
 				lease := acquire(t, locks, "order:42", core.WithTTL(5*time.Second), core.WithoutRenewal())
-				open(t, s, locks, down)
+				openBreaker(t, s, locks, down)
 				time.Sleep(6 * time.Second)
 				_ = lease.Complete(t.Context(), []byte("result"), time.Hour) // too late, but nobody else has the key
 				time.Sleep(10 * time.Second)
@@ -133,7 +133,7 @@ func TestComplete_ReachesServerAfterOutage(t *testing.T) {
 				}
 				s.set("", none)
 				time.Sleep(10 * time.Second)
-				_, err := engine(t, s).Acquire(t.Context(), "order:42")
+				_, err := newEngine(t, s).Acquire(t.Context(), "order:42")
 				var busy *core.NotAcquiredError
 				if !errors.As(err, &busy) || string(busy.Result) != "result" {
 					t.Errorf("another process gets %v", err)
@@ -147,12 +147,12 @@ func TestComplete_ReachesServerAfterOutage(t *testing.T) {
 func TestComplete_CooldownEndsDuringOutage(t *testing.T) {
 	for name, f := range map[string]fault{"the store had granted it": none, "the replies were lost": losesReplies} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				s := newStore()
-				locks := engine(t, fallback.Wrap(s), core.WithTTL(time.Minute))
+				locks := newEngine(t, fallback.Wrap(s), core.WithTTL(time.Minute))
 				s.set("", f)
 				before := acquire(t, locks, "k")
-				open(t, s, locks, down)
+				openBreaker(t, s, locks, down)
 				if err := before.ReleaseAfter(t.Context(), 5*time.Second); err != nil {
 					t.Error(err)
 				}
@@ -170,16 +170,16 @@ func TestComplete_CooldownEndsDuringOutage(t *testing.T) {
 // A server drops the connection when a value exceeds its limit. That must neither open the breaker
 // nor keep it open.
 func TestComplete_OversizedResultIsNoOutage(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := picky{newStore()}
-		locks := engine(t, fallback.Wrap(s))
+	onFakeClock(t, func(t *testing.T) {
+		s := smallResultStore{newStore()}
+		locks := newEngine(t, fallback.Wrap(s))
 		before := acquire(t, locks, "before")
 		_ = before.Complete(t.Context(), make([]byte, 2<<20), time.Minute)
 		time.Sleep(10 * time.Second)
-		if got := states(locks)[""]; got != "closed" {
+		if got := breakerStates(locks)[""]; got != "closed" {
 			t.Errorf("the breaker is %s", got)
 		}
-		open(t, s.store, locks, down)
+		openBreaker(t, s.store, locks, down)
 		if err := acquire(t, locks, "during").Complete(t.Context(), make([]byte, 2<<20), time.Minute); err != nil {
 			t.Error(err)
 		}
@@ -189,11 +189,11 @@ func TestComplete_OversizedResultIsNoOutage(t *testing.T) {
 }
 
 func TestComplete_ExpiredCooldownsFreeMemory(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
-		open(t, s, locks, down)
-		before := heap()
+		locks := newEngine(t, fallback.Wrap(s))
+		openBreaker(t, s, locks, down)
+		before := heapSize()
 		for i := range 4000 {
 			lease := acquire(t, locks, fmt.Sprint("order:", i))
 			if err := lease.ReleaseAfter(t.Context(), time.Minute); err != nil {
@@ -201,9 +201,9 @@ func TestComplete_ExpiredCooldownsFreeMemory(t *testing.T) {
 			}
 			time.Sleep(time.Millisecond)
 		}
-		during := heap()
+		during := heapSize()
 		time.Sleep(time.Minute + 5*time.Second)
-		if after := heap(); after-before > (during-before)/10 {
+		if after := heapSize(); after-before > (during-before)/10 {
 			t.Errorf("%d kB before, %d kB with the cooldowns, %d kB after", before>>10, during>>10, after>>10)
 		}
 		runtime.KeepAlive(locks)
@@ -212,10 +212,10 @@ func TestComplete_ExpiredCooldownsFreeMemory(t *testing.T) {
 
 // Another engine's rollback is pending for the same key.
 func TestComplete_LocalCopyIsDroppedAfterResync(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		locks, other, elsewhere := engine(t, b), engine(t, b), engine(t, s)
+		locks, other, elsewhere := newEngine(t, b), newEngine(t, b), newEngine(t, s)
 		lease := acquire(t, locks, "k", core.WithTTL(time.Minute))
 		s.set("", losesReplies)
 		if _, err := other.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
@@ -237,11 +237,11 @@ func TestComplete_LocalCopyIsDroppedAfterResync(t *testing.T) {
 }
 
 func TestComplete_InTwoProcessesKeepsLongerTime(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		for i, keep := range []time.Duration{2 * time.Minute, 10 * time.Minute} {
-			locks := engine(t, fallback.Wrap(s))
-			open(t, s, locks, down)
+			locks := newEngine(t, fallback.Wrap(s))
+			openBreaker(t, s, locks, down)
 			if err := acquire(t, locks, "order:42").ReleaseAfter(t.Context(), keep); err != nil {
 				t.Error(i, err)
 			}
@@ -249,7 +249,7 @@ func TestComplete_InTwoProcessesKeepsLongerTime(t *testing.T) {
 		s.set("", none)
 		time.Sleep(5 * time.Minute)
 		var busy *core.NotAcquiredError
-		if _, err := engine(t, s).Acquire(t.Context(), "order:42"); !errors.As(err, &busy) || !busy.Completed {
+		if _, err := newEngine(t, s).Acquire(t.Context(), "order:42"); !errors.As(err, &busy) || !busy.Completed {
 			t.Errorf("the work is done, and another process gets %v", err)
 		}
 	})

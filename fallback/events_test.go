@@ -22,7 +22,7 @@ import (
 )
 
 func TestCallbacks_MayUseLocks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		var locks *core.Locks
 		var changes []string
@@ -30,7 +30,7 @@ func TestCallbacks_MayUseLocks(t *testing.T) {
 			lease := acquire(t, locks, key, core.WithWait(time.Second))
 			release(t, lease)
 		}
-		locks = engine(t, fallback.Wrap(s,
+		locks = newEngine(t, fallback.Wrap(s,
 			fallback.WithBreaker(gobreaker.Settings{Name: "locks", Timeout: time.Second,
 				ReadyToTrip: func(gobreaker.Counts) bool { return true },
 				OnStateChange: func(name string, from, to gobreaker.State) {
@@ -56,11 +56,11 @@ func TestCallbacks_MayUseLocks(t *testing.T) {
 }
 
 func TestLog_OneLinePerMinuteOfOutage(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		var log bytes.Buffer
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
-		open(t, s, locks, down)
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))))
+		openBreaker(t, s, locks, down)
 		for range 30 {
 			time.Sleep(10 * time.Second)
 			release(t, acquire(t, locks, "k"))
@@ -95,10 +95,10 @@ func (h panicHandler) Handle(_ context.Context, r slog.Record) error {
 }
 
 func TestCallbacks_Panic(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		var logged sync.Map
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s,
+		locks := newEngine(t, fallback.Wrap(s,
 			fallback.WithLogger(slog.New(panicHandler{callbacks: &logged})),
 			fallback.WithOnDegraded(func(fallback.Degradation) { panic("callback") }),
 			fallback.WithBreaker(gobreaker.Settings{
@@ -109,7 +109,7 @@ func TestCallbacks_Panic(t *testing.T) {
 				OnStateChange: func(string, gobreaker.State, gobreaker.State) { panic("callback") },
 			})))
 
-		open(t, s, locks, none)
+		openBreaker(t, s, locks, none)
 		wantState(t, locks, "", "closed")
 		release(t, acquire(t, locks, "k"))
 
@@ -123,7 +123,7 @@ func TestCallbacks_Panic(t *testing.T) {
 func TestCallbacks_BlockedOneDelaysOneCall(t *testing.T) {
 	for _, blocked := range []string{"ReadyToTrip", "IsSuccessful", "IsExcluded"} {
 		t.Run(blocked, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				entered, unblock := make(chan struct{}), make(chan struct{})
 				defer close(unblock)
 				var wasCalled atomic.Bool
@@ -137,7 +137,7 @@ func TestCallbacks_BlockedOneDelaysOneCall(t *testing.T) {
 
 				s := newStore()
 				s.set("", down)
-				locks := engine(t, fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{
+				locks := newEngine(t, fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{
 					ReadyToTrip:  func(gobreaker.Counts) bool { return !blockOnce("ReadyToTrip") },
 					IsSuccessful: func(error) bool { return blockOnce("IsSuccessful") },
 					IsExcluded:   func(error) bool { return blockOnce("IsExcluded") },
@@ -152,14 +152,14 @@ func TestCallbacks_BlockedOneDelaysOneCall(t *testing.T) {
 }
 
 func TestCallbacks_BlockedOnDegradedDelaysNoLogLine(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		var log bytes.Buffer
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s,
+		locks := newEngine(t, fallback.Wrap(s,
 			fallback.WithLogger(slog.New(slog.NewTextHandler(&log, nil))),
 			fallback.WithOnDegraded(func(fallback.Degradation) { <-t.Context().Done() })))
 
-		open(t, s, locks, none)
+		openBreaker(t, s, locks, none)
 		wantState(t, locks, "", "closed")
 		synctest.Wait()
 		if !strings.Contains(log.String(), "has recovered") {

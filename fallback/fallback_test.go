@@ -32,15 +32,15 @@ func TestDriver(t *testing.T) {
 			if _, err := b.Acquire(t.Context(), h); err != nil {
 				t.Fatal(err)
 			}
-			return joinless{b}
+			return noJoinBackend{b}
 		})
 	})
 }
 
-// joinless hides what differs during an outage: Inspect fails, and a join is not verified.
-type joinless struct{ driver.Backend }
+// noJoinBackend hides what differs during an outage: Inspect fails, and a join is not verified.
+type noJoinBackend struct{ driver.Backend }
 
-func (b joinless) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (b noJoinBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	if h.Join != "" {
 		return driver.Grant{}, fmt.Errorf("%w: joins are not verified", driver.ErrInvalidOption)
 	}
@@ -48,7 +48,7 @@ func (b joinless) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 }
 
 func TestAcquire_LocalCopyExpiresNoLaterThanRemote(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
 		first := driver.Hold{Key: driver.Key{Name: "k"}, Owner: "first", TTL: time.Second}
@@ -67,19 +67,19 @@ func TestAcquire_LocalCopyExpiresNoLaterThanRemote(t *testing.T) {
 }
 
 func TestAcquire_NoSecondHolderAfterDataLoss(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		one, two := engine(t, b), engine(t, b)
+		one, two := newEngine(t, b), newEngine(t, b)
 		first := acquire(t, one, "k")
 		s.restart() // too fast for any breaker
-		began, calls := time.Now(), s.count()
+		start, calls := time.Now(), s.count()
 		second := acquire(t, two, "k", core.WithWait(time.Minute))
-		if took := time.Since(began); first.Context().Err() == nil || took > 15*time.Second {
+		if took := time.Since(start); first.Context().Err() == nil || took > 15*time.Second {
 			t.Errorf("the second has it after %v, the first has ended with %v", took, context.Cause(first.Context()))
 		}
-		if n := s.count() - calls; n > 50*int(time.Since(began).Seconds()) {
-			t.Errorf("%d calls in %v of waiting", n, time.Since(began))
+		if n := s.count() - calls; n > 50*int(time.Since(start).Seconds()) {
+			t.Errorf("%d calls in %v of waiting", n, time.Since(start))
 		}
 		release(t, second)
 	})
@@ -87,9 +87,9 @@ func TestAcquire_NoSecondHolderAfterDataLoss(t *testing.T) {
 
 // Two engines spell one key differently. One engine's rollback must not affect the other's hold.
 func TestAcquire_OverlappingPrefixes(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		b := fallback.Wrap(&deaf{store: newStore()})
-		one, two := engine(t, b, core.WithPrefix("shop:")), engine(t, b)
+	onFakeClock(t, func(t *testing.T) {
+		b := fallback.Wrap(&failedReleaseStore{store: newStore()})
+		one, two := newEngine(t, b, core.WithPrefix("shop:")), newEngine(t, b)
 		lease := acquire(t, one, "order:42", core.WithTTL(3*time.Second))
 		if _, err := two.Acquire(t.Context(), "shop:order:42", core.WithWait(50*time.Millisecond)); !errors.Is(err, core.ErrNotAcquired) {
 			t.Error(err)
@@ -100,9 +100,9 @@ func TestAcquire_OverlappingPrefixes(t *testing.T) {
 }
 
 func TestWrap_WithoutOptionalInterfaces(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, struct{ core.Backend }{fallback.Wrap(struct{ core.Backend }{s})})
+		locks := newEngine(t, struct{ core.Backend }{fallback.Wrap(struct{ core.Backend }{s})})
 		lease := acquire(t, locks, "k")
 		s.set("", down)
 		release(t, acquire(t, locks, "other"))
@@ -110,8 +110,8 @@ func TestWrap_WithoutOptionalInterfaces(t *testing.T) {
 		time.Sleep(time.Minute)
 		release(t, lease)
 	})
-	blind := engine(t, fallback.Wrap(struct{ core.Backend }{core.Local()}))
-	if _, err := blind.Inspect(t.Context(), "k"); !errors.Is(err, core.ErrInvalidOption) {
+	noInspector := newEngine(t, fallback.Wrap(struct{ core.Backend }{core.Local()}))
+	if _, err := noInspector.Inspect(t.Context(), "k"); !errors.Is(err, core.ErrInvalidOption) {
 		t.Errorf("Inspect where the store cannot: %v", err)
 	}
 	if _, err := core.New(fallback.Wrap(nil)); !errors.Is(err, core.ErrInvalidOption) {
@@ -124,11 +124,11 @@ func TestWrap_WithoutOptionalInterfaces(t *testing.T) {
 
 // Two engines of one process take the same keys while their server fails and recovers in every way.
 func TestAcquire_OneHolderWhileServerFlaps(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{Timeout: 500 * time.Millisecond,
 			ReadyToTrip: func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= 2 }}))
-		engines := []*core.Locks{engine(t, b), engine(t, b)}
+		engines := []*core.Locks{newEngine(t, b), newEngine(t, b)}
 		var mu sync.Mutex
 		holders, grants, degraded := map[string]int{}, 0, 0
 		ctx, stop := context.WithCancel(context.Background())
@@ -188,9 +188,9 @@ func TestAcquire_OneHolderWhileServerFlaps(t *testing.T) {
 
 // The first reply is lost, the retries are not sent, and the breaker stays closed.
 func TestAcquire_LostReplyIsRolledBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{ReadyToTrip: func(gobreaker.Counts) bool { return false }})))
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{ReadyToTrip: func(gobreaker.Counts) bool { return false }})))
 		s.set("", losesReplies)
 		time.AfterFunc(20*time.Millisecond, func() { s.set("", down) })
 		if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrUnavailable) {
@@ -198,36 +198,36 @@ func TestAcquire_LostReplyIsRolledBack(t *testing.T) {
 		}
 		s.set("", none)
 		time.Sleep(5 * time.Second)
-		release(t, acquire(t, engine(t, s), "k"))
+		release(t, acquire(t, newEngine(t, s), "k"))
 	})
 }
 
 // A lock is requested remotely, granted locally and released. The request reaches the server after
 // the release.
 func TestAcquire_LateRequestIsRolledBack(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := &belated{store: newStore()}
-		locks := engine(t, fallback.Wrap(s))
+	onFakeClock(t, func(t *testing.T) {
+		s := &lateAcquireStore{store: newStore()}
+		locks := newEngine(t, fallback.Wrap(s))
 		s.set("", down)
 		release(t, acquire(t, locks, "k"))
 		s.set("", none)
 		time.Sleep(15 * time.Second)
-		release(t, acquire(t, engine(t, s), "k"))
+		release(t, acquire(t, newEngine(t, s), "k"))
 	})
 }
 
 // While the server hangs, each caller returns within the 2 s of one backend call.
 func TestAcquire_DoesNotWaitForOthersRollbacks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
+		locks := newEngine(t, fallback.Wrap(s))
 		s.set("", hung)
 		var callers sync.WaitGroup
 		for range 20 {
 			callers.Go(func() {
-				began := time.Now()
+				start := time.Now()
 				lease, err := locks.Acquire(t.Context(), "k")
-				if took := time.Since(began); took > driver.TripLimit+100*time.Millisecond {
+				if took := time.Since(start); took > driver.TripLimit+100*time.Millisecond {
 					t.Errorf("the call returned after %v: %v", took, err)
 				}
 				if err == nil {

@@ -24,7 +24,7 @@ func wantBusy(t *testing.T, locks *core.Locks, key string, opts ...core.Option) 
 	t.Helper()
 	if lease, err := locks.Acquire(t.Context(), key, opts...); !errors.Is(err, core.ErrNotAcquired) {
 		release(t, lease)
-		t.Fatalf("beside the holder of %s: error %v, breakers %v", key, err, states(locks))
+		t.Fatalf("beside the holder of %s: error %v, breakers %v", key, err, breakerStates(locks))
 	}
 }
 
@@ -32,18 +32,18 @@ func wantBusy(t *testing.T, locks *core.Locks, key string, opts ...core.Option) 
 func TestNoOutage_PlannedFailover(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 1)
-	ways := map[*core.Locks]core.Option{}
+	options := map[*core.Locks]core.Option{}
 	for _, option := range []core.Option{core.WithFair(), core.WithReplicas(1, time.Second)} {
-		locks := engine(t, fallback.Wrap(core.Redis(cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadOnly = true }))))
+		locks := newEngine(t, fallback.Wrap(core.Redis(cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadOnly = true }))))
 		release(t, acquire(t, locks, "k"))
-		ways[locks] = option
+		options[locks] = option
 	}
 	cluster.Failover("k")
 	cluster.WaitOK()
-	for locks, option := range ways {
+	for locks, option := range options {
 		lease := acquire(t, locks, "k", option, core.WithWait(10*time.Second))
 		if lease.Degraded() {
-			t.Errorf("a degraded lease, breakers %v", states(locks))
+			t.Errorf("a degraded lease, breakers %v", breakerStates(locks))
 		}
 		release(t, lease)
 	}
@@ -52,8 +52,8 @@ func TestNoOutage_PlannedFailover(t *testing.T) {
 func TestNoOutage_OtherMasterIsDead(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 0, redistest.WithArgs("--cluster-require-full-coverage", "no"))
-	defer release(t, acquire(t, engine(t, core.Redis(cluster.Client())), "a"))
-	locks := engine(t, fallback.Wrap(core.Redis(cluster.Client())))
+	defer release(t, acquire(t, newEngine(t, core.Redis(cluster.Client())), "a"))
+	locks := newEngine(t, fallback.Wrap(core.Redis(cluster.Client())))
 	cluster.MasterFor("b").Kill() // a is in the last third of the slots, b in the first
 	release(t, acquire(t, locks, "b", core.WithWait(time.Minute)))
 	wantBusy(t, locks, "a")
@@ -63,15 +63,15 @@ func TestNoOutage_OtherMasterIsDead(t *testing.T) {
 func TestNoOutage_ManyCallersWaitForReplicas(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
-	defer release(t, acquire(t, engine(t, core.Redis(s.Client())), "k"))
-	locks := engine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) { o.PoolSize = 4 }))))
-	var crowd sync.WaitGroup
-	defer crowd.Wait()
+	defer release(t, acquire(t, newEngine(t, core.Redis(s.Client())), "k"))
+	locks := newEngine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) { o.PoolSize = 4 }))))
+	var callers sync.WaitGroup
+	defer callers.Wait()
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 	defer cancel()
 	for i := 0; ctx.Err() == nil; i++ {
 		for j := range 5 {
-			crowd.Go(func() {
+			callers.Go(func() {
 				locks.Acquire(ctx, fmt.Sprint(i, ":", j), core.WithReplicas(1, time.Second), core.WithWait(core.Forever))
 			})
 		}
@@ -83,10 +83,10 @@ func TestNoOutage_ManyCallersWaitForReplicas(t *testing.T) {
 // The process does nothing but renew.
 func TestNoOutage_GlitchesBetweenRenewals(t *testing.T) {
 	for _, f := range []fault{down, hung} {
-		bubble(t, func(t *testing.T) {
+		onFakeClock(t, func(t *testing.T) {
 			s := newStore()
-			locks := engine(t, fallback.Wrap(s))
-			defer release(t, acquire(t, engine(t, s), "k"))
+			locks := newEngine(t, fallback.Wrap(s))
+			defer release(t, acquire(t, newEngine(t, s), "k"))
 			lease := acquire(t, locks, "leader", core.WithTTL(9*time.Second))
 			defer release(t, lease)
 			for range 3 {
@@ -103,9 +103,9 @@ func TestNoOutage_GlitchesBetweenRenewals(t *testing.T) {
 func TestNoOutage_ClientWithShortTimeouts(t *testing.T) {
 	t.Parallel()
 	s := redistest.Start(t)
-	defer release(t, acquire(t, engine(t, core.Redis(s.Client())), "k"))
+	defer release(t, acquire(t, newEngine(t, core.Redis(s.Client())), "k"))
 	for _, limits := range [][2]time.Duration{{time.Nanosecond, time.Minute}, {time.Minute, time.Nanosecond}} {
-		wantBusy(t, engine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) {
+		wantBusy(t, newEngine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) {
 			o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout, o.WriteTimeout = true, -1, limits[0], limits[1]
 		})))), "k")
 	}
@@ -122,25 +122,25 @@ func isGoRedis924OrNewer() bool {
 func TestNoOutage_FormerMasterHangs(t *testing.T) {
 	t.Parallel()
 	promoted := redistest.Start(t)
-	acquire(t, engine(t, core.Redis(promoted.Client())), "k")
+	acquire(t, newEngine(t, core.Redis(promoted.Client())), "k")
 	for _, process := range []string{"idle", "new"} {
 		t.Run(process, func(t *testing.T) {
 			former := redistest.Start(t)
-			var over, asked atomic.Bool
+			var over, requested atomic.Bool
 			hang, endHang := context.WithCancel(t.Context())
 			defer endHang()
 			rdb := redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
 				master := promoted
 				if !over.Load() {
 					master = former
-				} else if !asked.Swap(true) {
+				} else if !requested.Swap(true) {
 					<-hang.Done()
 					return nil, hang.Err()
 				}
 				return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: master.Addr()}}}}, t.Context().Err()
 			}})
 			t.Cleanup(func() { _ = rdb.Close() })
-			locks := engine(t, fallback.Wrap(core.Redis(rdb)))
+			locks := newEngine(t, fallback.Wrap(core.Redis(rdb)))
 			if process == "idle" {
 				release(t, acquire(t, locks, "before"))
 			}
@@ -156,7 +156,7 @@ func TestNoOutage_FormerMasterHangs(t *testing.T) {
 				lease, err = locks.Acquire(t.Context(), "k")
 			}
 			if release(t, lease); !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("beside the holder: error %v, breakers %v", err, states(locks))
+				t.Errorf("beside the holder: error %v, breakers %v", err, breakerStates(locks))
 			}
 		})
 	}
@@ -166,12 +166,12 @@ func TestNoOutage_FormerMasterHangs(t *testing.T) {
 func TestNoOutage_OneSentinelHangs(t *testing.T) {
 	t.Parallel()
 	set := redistest.StartSentinel(t, 1, 3)
-	acquire(t, engine(t, core.Redis(set.Master().Client())), "k")
+	acquire(t, newEngine(t, core.Redis(set.Master().Client())), "k")
 	set.Sentinels()[0].Pause()
 	rdb := set.NewClient(func(o *redis.FailoverOptions) {
 		o.ReadTimeout, o.DialTimeout, o.MaxRetries, o.ConnMaxIdleTime = 200*time.Millisecond, 500*time.Millisecond, -1, -1
 	})
-	wantBusy(t, engine(t, fallback.Wrap(core.Redis(rdb))), "k")
+	wantBusy(t, newEngine(t, fallback.Wrap(core.Redis(rdb))), "k")
 }
 
 func TestNoOutage_WrongConfiguration(t *testing.T) {
@@ -189,7 +189,7 @@ func TestNoOutage_WrongConfiguration(t *testing.T) {
 		"a sentinel's address": {sentinel.Client(), "unknown command"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			locks := engine(t, fallback.Wrap(core.Redis(c.client), openAtOnce))
+			locks := newEngine(t, fallback.Wrap(core.Redis(c.client), openAtOnce))
 			lease, err := locks.Acquire(t.Context(), "k", core.WithShared())
 			if err == nil || !strings.Contains(strings.ToLower(err.Error()), strings.ToLower(c.cause)) {
 				t.Errorf("degraded %v, error %v; want an error with %q", lease.Degraded(), err, c.cause)
@@ -224,8 +224,8 @@ func TestNoOutage_PoolExhausted(t *testing.T) {
 				}))
 				theirs = append(theirs, s.Client())
 			}
-			defer release(t, acquire(t, engine(t, c.backend(theirs)), "k", core.WithWait(10*time.Second)))
-			locks := engine(t, fallback.Wrap(c.backend(ours), openAtOnce))
+			defer release(t, acquire(t, newEngine(t, c.backend(theirs)), "k", core.WithWait(10*time.Second)))
+			locks := newEngine(t, fallback.Wrap(c.backend(ours), openAtOnce))
 
 			var blocking sync.WaitGroup
 			defer blocking.Wait()

@@ -16,8 +16,8 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 )
 
-// open opens the breaker, and then leaves the server with the fault f.
-func open(t *testing.T, s *store, locks *core.Locks, f fault) {
+// openBreaker opens the breaker, and then leaves the server with the fault f.
+func openBreaker(t *testing.T, s *store, locks *core.Locks, f fault) {
 	t.Helper()
 	s.set("", down)
 	release(t, acquire(t, locks, "opens the breaker"))
@@ -25,7 +25,7 @@ func open(t *testing.T, s *store, locks *core.Locks, f fault) {
 	s.set("", f)
 }
 
-func heap() int64 {
+func heapSize() int64 {
 	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -38,13 +38,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// alarms collects the calls of WithOnDegraded.
-type alarms struct {
+// degradations collects the calls of WithOnDegraded.
+type degradations struct {
 	mu  sync.Mutex
 	all []fallback.Degradation
 }
 
-func (a *alarms) option() fallback.Option {
+func (a *degradations) option() fallback.Option {
 	return fallback.WithOnDegraded(func(d fallback.Degradation) {
 		a.mu.Lock()
 		defer a.mu.Unlock()
@@ -52,7 +52,7 @@ func (a *alarms) option() fallback.Option {
 	})
 }
 
-func (a *alarms) count(what fallback.Crossing) (n int) {
+func (a *degradations) count(what fallback.Crossing) (n int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, d := range a.all {
@@ -63,15 +63,15 @@ func (a *alarms) count(what fallback.Crossing) (n int) {
 	return n
 }
 
-// bubble runs fn on a fake clock, and then lets its background work finish.
-func bubble(t *testing.T, fn func(t *testing.T)) {
+// onFakeClock runs fn on a fake clock, and then lets its background work finish.
+func onFakeClock(t *testing.T, fn func(t *testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(10 * time.Second) })
 		fn(t)
 	})
 }
 
-func engine(t *testing.T, b core.Backend, opts ...core.Option) *core.Locks {
+func newEngine(t *testing.T, b core.Backend, opts ...core.Option) *core.Locks {
 	t.Helper()
 	locks, err := core.New(b, opts...)
 	if err != nil {
@@ -101,8 +101,8 @@ func release(t *testing.T, lease *core.Lease) {
 	}
 }
 
-// states returns the states of the breakers by node.
-func states(locks *core.Locks) map[string]string {
+// breakerStates returns the states of the breakers by node.
+func breakerStates(locks *core.Locks) map[string]string {
 	all := map[string]string{}
 	for _, b := range locks.Breakers() {
 		all[b.Node] = b.State
@@ -113,9 +113,9 @@ func states(locks *core.Locks) map[string]string {
 // wantState waits for up to 10 s until the breaker of node is in that state.
 func wantState(t *testing.T, locks *core.Locks, node, state string) {
 	t.Helper()
-	for end := time.Now().Add(10 * time.Second); states(locks)[node] != state; time.Sleep(5 * time.Millisecond) {
+	for end := time.Now().Add(10 * time.Second); breakerStates(locks)[node] != state; time.Sleep(5 * time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("the breaker of node %q is %q, want %q", node, states(locks)[node], state)
+			t.Fatalf("the breaker of node %q is %q, want %q", node, breakerStates(locks)[node], state)
 		}
 	}
 }

@@ -12,9 +12,9 @@ import (
 
 // The ForceRelease fails remotely: the server still has the hold, and this process has given it up.
 func TestForceRelease_NotifiesHolderFirst(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s.memory)
+		locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s.memory)
 		lease := acquire(t, locks, "k", core.WithTTL(9*time.Second))
 		s.set("", down)
 		if err := locks.ForceRelease(t.Context(), "k"); !errors.Is(err, core.ErrUnavailable) {
@@ -30,12 +30,12 @@ func TestForceRelease_NotifiesHolderFirst(t *testing.T) {
 }
 
 func TestForceRelease_DuringOutageFreesKeyAfterRecovery(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s)
+		locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s)
 		released, completed := acquire(t, locks, "released", core.WithTTL(time.Hour)), acquire(t, locks, "completed", core.WithTTL(time.Hour))
 		held := acquire(t, locks, "held")
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		release(t, released)
 		if err := completed.ReleaseAfter(t.Context(), time.Hour); err != nil {
 			t.Error(err)
@@ -48,7 +48,7 @@ func TestForceRelease_DuringOutageFreesKeyAfterRecovery(t *testing.T) {
 			}
 		}
 		synctest.Wait()
-		release(t, acquire(t, locks, "completed")) // it is free here
+		release(t, acquire(t, locks, "completed")) // it is free in this process
 		<-held.Context().Done()
 		s.set("", none)
 		wantState(t, locks, "", "closed")
@@ -64,19 +64,19 @@ func TestForceRelease_DuringOutageFreesKeyAfterRecovery(t *testing.T) {
 
 // The holder's next renewal is far in the future.
 func TestForceRelease_DuringOutageEndsLeaseAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		locks, other, elsewhere := engine(t, b), engine(t, b), engine(t, s)
+		locks, other, elsewhere := newEngine(t, b), newEngine(t, b), newEngine(t, s)
 		lease := acquire(t, locks, "k", core.WithTTL(time.Hour))
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		if err := locks.ForceRelease(t.Context(), "k"); !errors.Is(err, core.ErrUnavailable) {
 			t.Error(err)
 		}
 		next := acquire(t, other, "k")
 		synctest.Wait()
 		if lease.Context().Err() == nil {
-			t.Error("the next has the key here, and the old holder was not notified")
+			t.Error("the next local holder has the key, and the old holder was not notified")
 		}
 		release(t, next)
 		s.set("", none)
@@ -89,9 +89,9 @@ func TestForceRelease_DuringOutageEndsLeaseAtOnce(t *testing.T) {
 }
 
 func TestForceRelease_NotifiesOtherEngine(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		b := fallback.Wrap(newStore())
-		one, two := engine(t, b), engine(t, b)
+		one, two := newEngine(t, b), newEngine(t, b)
 		lease := acquire(t, one, "k", core.WithTTL(time.Hour))
 		if err := two.ForceRelease(t.Context(), "k"); err != nil {
 			t.Error(err)
@@ -104,8 +104,8 @@ func TestForceRelease_NotifiesOtherEngine(t *testing.T) {
 }
 
 func TestForceRelease_DeniedLeavesLease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		locks := engine(t, fallback.Wrap(guarded{newStore()}))
+	onFakeClock(t, func(t *testing.T) {
+		locks := newEngine(t, fallback.Wrap(noForceStore{newStore()}))
 		lease := acquire(t, locks, "k", core.WithTTL(3*time.Second))
 		if err := locks.ForceRelease(t.Context(), "k"); !errors.Is(err, core.ErrDenied) {
 			t.Error(err)
@@ -118,13 +118,13 @@ func TestForceRelease_DeniedLeavesLease(t *testing.T) {
 // One of two readers completes the work. Then another process forces the key.
 func TestForceRelease_ClearsLocalCompletion(t *testing.T) {
 	store := core.Local()
-	locks := engine(t, fallback.Wrap(store))
+	locks := newEngine(t, fallback.Wrap(store))
 	one, two := acquire(t, locks, "k", core.WithShared()), acquire(t, locks, "k", core.WithShared())
 	if err := one.ReleaseAfter(t.Context(), time.Hour); err != nil {
 		t.Error(err)
 	}
 	release(t, two)
-	if err := engine(t, store).ForceRelease(t.Context(), "k"); err != nil {
+	if err := newEngine(t, store).ForceRelease(t.Context(), "k"); err != nil {
 		t.Error(err)
 	}
 	release(t, acquire(t, locks, "k"))

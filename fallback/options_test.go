@@ -15,12 +15,12 @@ import (
 )
 
 func TestWithPolicy_Allow(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithPolicy(fallback.Allow)), core.WithTTL(3*time.Second))
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithPolicy(fallback.Allow)), core.WithTTL(3*time.Second))
 		before := acquire(t, locks, "held before")
 		defer release(t, before)
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		time.Sleep(2 * time.Second) // a renewal
 		release(t, acquire(t, locks, "held before"))
 		a, b := acquire(t, locks, "k"), acquire(t, locks, "k")
@@ -41,16 +41,16 @@ func TestWithPolicy_Allow(t *testing.T) {
 }
 
 func TestWithMaxLocalHold_EndsLease(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithMaxLocalHold(time.Minute)), core.WithTTL(10*time.Second))
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithMaxLocalHold(time.Minute)), core.WithTTL(10*time.Second))
 		carried := acquire(t, locks, "carried")
-		open(t, s, locks, down)
-		began := time.Now()
-		here := acquire(t, locks, "here")
-		for _, lease := range []*core.Lease{here, carried} {
+		openBreaker(t, s, locks, down)
+		start := time.Now()
+		local := acquire(t, locks, "local")
+		for _, lease := range []*core.Lease{local, carried} {
 			<-lease.Context().Done()
-			if took := time.Since(began); took < 45*time.Second || took > time.Minute+5*time.Second {
+			if took := time.Since(start); took < 45*time.Second || took > time.Minute+5*time.Second {
 				t.Errorf("%s ended after %v: %v", lease.Key(), took, context.Cause(lease.Context()))
 			}
 		}
@@ -58,12 +58,12 @@ func TestWithMaxLocalHold_EndsLease(t *testing.T) {
 }
 
 func TestWithMaxLocalHold_CountsPerOutage(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithMaxLocalHold(time.Minute)), core.WithTTL(10*time.Second))
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithMaxLocalHold(time.Minute)), core.WithTTL(10*time.Second))
 		lease := acquire(t, locks, "k")
 		for range 3 {
-			open(t, s, locks, down)
+			openBreaker(t, s, locks, down)
 			time.Sleep(40 * time.Second)
 			s.set("", none)
 			wantState(t, locks, "", "closed")
@@ -74,10 +74,10 @@ func TestWithMaxLocalHold_CountsPerOutage(t *testing.T) {
 }
 
 func TestWithDrain_DelaysFirstLocalGrants(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		const drain = 20 * time.Second
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithDrain(drain)))
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithDrain(drain)))
 
 		for range 2 { // each outage has its own drain
 			s.set("", down)
@@ -100,10 +100,10 @@ func TestWithDrain_DelaysFirstLocalGrants(t *testing.T) {
 }
 
 func TestWithDrain_NoEffectWithAllow(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		s.set("", down)
-		release(t, acquire(t, engine(t, fallback.Wrap(s, fallback.WithDrain(time.Second), fallback.WithPolicy(fallback.Allow))), "k"))
+		release(t, acquire(t, newEngine(t, fallback.Wrap(s, fallback.WithDrain(time.Second), fallback.WithPolicy(fallback.Allow))), "k"))
 	})
 }
 
@@ -114,11 +114,11 @@ func TestWithDrain_Negative(t *testing.T) {
 }
 
 func TestWithoutCarryOver_LeaseEndsAtItsDeadline(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, fallback.WithoutCarryOver()), core.WithTTL(6*time.Second))
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithoutCarryOver()), core.WithTTL(6*time.Second))
 		remote := acquire(t, locks, "remote")
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		local := acquire(t, locks, "local")
 
 		time.Sleep(5 * time.Second)
@@ -138,12 +138,12 @@ func TestWithoutCarryOver_LeaseEndsAtItsDeadline(t *testing.T) {
 func TestWithoutCarryOver_ShortOutage(t *testing.T) {
 	for name, losesData := range map[string]bool{"the server keeps its data": false, "the server loses its data": true} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				s := newStore()
-				var reported alarms
-				locks := engine(t, fallback.Wrap(s, fallback.WithoutCarryOver(), reported.option()))
+				var reported degradations
+				locks := newEngine(t, fallback.Wrap(s, fallback.WithoutCarryOver(), reported.option()))
 				lease := acquire(t, locks, "k")
-				open(t, s, locks, down)
+				openBreaker(t, s, locks, down)
 				time.Sleep(15 * time.Second) // past one renewal
 				if losesData {
 					s.restart()
@@ -173,7 +173,7 @@ func withPredicates(isSuccessful, isExcluded func(error) bool) fallback.Option {
 }
 
 func TestWithBreaker_PredicatesSeeOnlyOutages(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		var calls atomic.Int64
 		never := func(err error) bool {
 			if calls.Add(1); !errors.Is(err, core.ErrUnavailable) {
@@ -182,7 +182,7 @@ func TestWithBreaker_PredicatesSeeOnlyOutages(t *testing.T) {
 			return false
 		}
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, withPredicates(never, never)))
+		locks := newEngine(t, fallback.Wrap(s, withPredicates(never, never)))
 
 		for range 20 {
 			lease := acquire(t, locks, "k")
@@ -193,7 +193,7 @@ func TestWithBreaker_PredicatesSeeOnlyOutages(t *testing.T) {
 			time.Sleep(200 * time.Millisecond)
 		}
 
-		open(t, s, locks, none)
+		openBreaker(t, s, locks, none)
 		wantState(t, locks, "", "closed")
 		if calls.Load() == 0 {
 			t.Error("the predicates did not see the outage")
@@ -204,10 +204,10 @@ func TestWithBreaker_PredicatesSeeOnlyOutages(t *testing.T) {
 func TestWithBreaker_AcceptedErrorsGoToTheCaller(t *testing.T) {
 	always := func(error) bool { return true }
 	for _, option := range []fallback.Option{withPredicates(always, nil), withPredicates(nil, always)} {
-		bubble(t, func(t *testing.T) {
+		onFakeClock(t, func(t *testing.T) {
 			s := newStore()
 			s.set("", down)
-			locks := engine(t, fallback.Wrap(s, option))
+			locks := newEngine(t, fallback.Wrap(s, option))
 			for range 10 {
 				if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrUnavailable) {
 					t.Fatalf("got %v", err)
@@ -219,14 +219,14 @@ func TestWithBreaker_AcceptedErrorsGoToTheCaller(t *testing.T) {
 }
 
 func TestWithBreaker_ExcludedProbeWaitsForTimeout(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		var exclude atomic.Bool
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s, withPredicates(nil, func(error) bool {
+		locks := newEngine(t, fallback.Wrap(s, withPredicates(nil, func(error) bool {
 			time.Sleep(time.Millisecond) // so that a tight loop fails the test instead of hanging it
 			return exclude.Load()
 		})))
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		exclude.Store(true)
 
 		before := s.count()

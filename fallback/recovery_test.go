@@ -17,12 +17,12 @@ import (
 )
 
 func TestResync_StoresLocalLeases(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		one, two, elsewhere := engine(t, b), engine(t, b), engine(t, s)
+		one, two, elsewhere := newEngine(t, b), newEngine(t, b), newEngine(t, s)
 		carried := acquire(t, one, "carried")
-		open(t, s, one, down)
+		openBreaker(t, s, one, down)
 		lease := acquire(t, one, "k")
 		s.restart()
 		s.set("", none)
@@ -41,10 +41,10 @@ func TestResync_StoresLocalLeases(t *testing.T) {
 		got := make(chan *core.Lease)
 		go func() { got <- acquire(t, two, "k", core.WithWait(core.Forever)) }()
 		synctest.Wait()
-		began := time.Now()
+		start := time.Now()
 		release(t, lease)
 		next := <-got
-		if took := time.Since(began); took > 200*time.Millisecond || next.Degraded() || next.Fence() == 0 {
+		if took := time.Since(start); took > 200*time.Millisecond || next.Degraded() || next.Fence() == 0 {
 			t.Errorf("the next has it after %v: degraded %v, fence %d", took, next.Degraded(), next.Fence())
 		}
 		release(t, next)
@@ -53,14 +53,14 @@ func TestResync_StoresLocalLeases(t *testing.T) {
 }
 
 func TestResync_CoversConcurrentAcquires(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s)
-		open(t, s, locks, down)
+		locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s)
+		openBreaker(t, s, locks, down)
 		held := acquire(t, locks, "held")
 		s.set("", slow) // it takes a while to write what is held
 		var leases []*core.Lease
-		for i := 0; states(locks)[""] != "closed"; i++ {
+		for i := 0; breakerStates(locks)[""] != "closed"; i++ {
 			leases = append(leases, acquire(t, locks, fmt.Sprint(i)))
 			time.Sleep(10 * time.Millisecond)
 		}
@@ -75,17 +75,17 @@ func TestResync_CoversConcurrentAcquires(t *testing.T) {
 }
 
 func TestResync_KeyTakenElsewhere(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		var mu sync.Mutex
 		var reported []string
-		locks := engine(t, fallback.Wrap(s, fallback.WithOnDegraded(func(d fallback.Degradation) {
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithOnDegraded(func(d fallback.Degradation) {
 			mu.Lock()
 			defer mu.Unlock()
 			reported = append(reported, fmt.Sprint(d.Key, " ", d.What))
 		})), core.WithPrefix("shop:"))
-		elsewhere := engine(t, s, core.WithPrefix("shop:"))
-		open(t, s, locks, down)
+		elsewhere := newEngine(t, s, core.WithPrefix("shop:"))
+		openBreaker(t, s, locks, down)
 		lease := acquire(t, locks, "k")
 		s.set("", none)
 		theirs := acquire(t, elsewhere, "k")
@@ -108,15 +108,15 @@ func TestResync_KeyTakenElsewhere(t *testing.T) {
 }
 
 func TestResync_AfterHang(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		taken := 0
-		locks := engine(t, fallback.Wrap(s, fallback.WithOnDegraded(func(d fallback.Degradation) {
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithOnDegraded(func(d fallback.Degradation) {
 			if d.What == fallback.TakenElsewhere {
 				taken++
 			}
 		})))
-		elsewhere := engine(t, s)
+		elsewhere := newEngine(t, s)
 		var leases []*core.Lease
 		for i := range 50 {
 			ttl := time.Duration(10+i) * time.Second // some run out in the server, and some do not
@@ -145,7 +145,7 @@ func TestResync_AfterHang(t *testing.T) {
 		}
 		synctest.Wait()
 		if taken > 0 {
-			t.Errorf("%d alarms", taken)
+			t.Errorf("%d keys were reported as taken elsewhere", taken)
 		}
 		for _, lease := range leases {
 			release(t, lease)
@@ -156,10 +156,10 @@ func TestResync_AfterHang(t *testing.T) {
 // The server recovers with locks that this process has abandoned, and whose keys it has acquired
 // again since.
 func TestResync_IgnoresOwnAbandonedLocks(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		var reported alarms
-		locks, elsewhere := engine(t, fallback.Wrap(s, reported.option()), core.WithTTL(time.Hour)), engine(t, s)
+		var reported degradations
+		locks, elsewhere := newEngine(t, fallback.Wrap(s, reported.option()), core.WithTTL(time.Hour)), newEngine(t, s)
 		early, late := acquire(t, locks, "released early"), acquire(t, locks, "released late")
 		s.set("", hung)
 		if _, err := locks.Acquire(t.Context(), "given up"); !errors.Is(err, core.ErrUnavailable) {
@@ -169,7 +169,7 @@ func TestResync_IgnoresOwnAbandonedLocks(t *testing.T) {
 		free := acquire(t, locks, "granted twice")
 		s.set("", down) // what it was sent while it hung arrives at the end
 		_ = early.Release(t.Context())
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		release(t, late)
 		release(t, free)
 		var leases []*core.Lease
@@ -187,17 +187,17 @@ func TestResync_IgnoresOwnAbandonedLocks(t *testing.T) {
 			release(t, lease)
 		}
 		if n := reported.count(fallback.TakenElsewhere); n > 0 {
-			t.Errorf("%d alarms", n)
+			t.Errorf("%d keys were reported as taken elsewhere", n)
 		}
 	})
 }
 
 // The server replies to the probe, and hangs again while it receives the completions.
 func TestResync_ServerHangsAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		s := &relapsing{store: newStore()}
-		locks := engine(t, fallback.Wrap(s))
-		open(t, s.store, locks, down)
+	onFakeClock(t, func(t *testing.T) {
+		s := &completionHangsStore{store: newStore()}
+		locks := newEngine(t, fallback.Wrap(s))
+		openBreaker(t, s.store, locks, down)
 		for i := range 640 {
 			if err := acquire(t, locks, fmt.Sprint("order:", i)).ReleaseAfter(t.Context(), time.Hour); err != nil {
 				t.Error(err)
@@ -205,10 +205,10 @@ func TestResync_ServerHangsAgain(t *testing.T) {
 		}
 		s.hangs.Store(true)
 		s.set("", none)
-		for began := time.Now(); time.Since(began) < 10*time.Second; time.Sleep(100 * time.Millisecond) {
-			asked := time.Now()
+		for start := time.Now(); time.Since(start) < 10*time.Second; time.Sleep(100 * time.Millisecond) {
+			requested := time.Now()
 			release(t, acquire(t, locks, "other"))
-			if took := time.Since(asked); took > 5*time.Second {
+			if took := time.Since(requested); took > 5*time.Second {
 				t.Fatalf("a lock took %v", took)
 			}
 		}
@@ -217,12 +217,12 @@ func TestResync_ServerHangsAgain(t *testing.T) {
 
 // Two processes have a reader each, and a writer waits in the one that recovers first.
 func TestResync_ReadersPassWaitingWriter(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		early, late := engine(t, fallback.Wrap(s)), engine(t, fallback.Wrap(s))
-		open(t, s, early, down)
+		early, late := newEngine(t, fallback.Wrap(s)), newEngine(t, fallback.Wrap(s))
+		openBreaker(t, s, early, down)
 		time.Sleep(500 * time.Millisecond)
-		open(t, s, late, down)
+		openBreaker(t, s, late, down)
 		readers := []*core.Lease{acquire(t, early, "k", core.WithShared()), acquire(t, late, "k", core.WithShared())}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
@@ -236,11 +236,11 @@ func TestResync_ReadersPassWaitingWriter(t *testing.T) {
 }
 
 func TestResync_DepartedWriterBlocksNoReader(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		locks := engine(t, b)
-		open(t, s, locks, down)
+		locks := newEngine(t, b)
+		openBreaker(t, s, locks, down)
 		held := acquire(t, locks, "k")
 		writer := driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), TTL: time.Second}
 		writer.Turn = driver.NewTurn("0123456789abcdef", writer)
@@ -255,20 +255,20 @@ func TestResync_DepartedWriterBlocksNoReader(t *testing.T) {
 }
 
 func TestResync_ExpiredHold(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		locks := engine(t, b)
+		locks := newEngine(t, b)
 		if _, err := b.Acquire(t.Context(), driver.Hold{Key: driver.Key{Name: "k"}, Owner: "me", TTL: time.Second}); err != nil {
 			t.Fatal(err)
 		}
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		time.Sleep(time.Second)
 		s.restart()
 		s.set("", none)
-		began := time.Now()
+		start := time.Now()
 		wantState(t, locks, "", "closed")
-		if took := time.Since(began); took > 3*time.Second {
+		if took := time.Since(start); took > 3*time.Second {
 			t.Errorf("it took %v", took)
 		}
 		release(t, acquire(t, locks, "k"))
@@ -276,11 +276,11 @@ func TestResync_ExpiredHold(t *testing.T) {
 }
 
 func TestResync_StoresLeasesAfterOtherEngineClosed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		one, two, elsewhere := engine(t, b), engine(t, b), engine(t, s)
-		open(t, s, one, down)
+		one, two, elsewhere := newEngine(t, b), newEngine(t, b), newEngine(t, s)
+		openBreaker(t, s, one, down)
 		lease := acquire(t, two, "k")
 		if err := one.Close(t.Context()); err != nil {
 			t.Error(err)
@@ -296,28 +296,28 @@ func TestResync_StoresLeasesAfterOtherEngineClosed(t *testing.T) {
 }
 
 func TestResync_SendsReleasesAfterOtherEngineClosed(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		one, two := engine(t, b), engine(t, b)
+		one, two := newEngine(t, b), newEngine(t, b)
 		lease := acquire(t, two, "k", core.WithTTL(time.Hour))
-		open(t, s, one, down)
+		openBreaker(t, s, one, down)
 		release(t, lease)
 		one.Close(t.Context())
 		one.Close(t.Context()) // as a deferred one would
 		time.Sleep(3 * time.Second)
 		s.set("", none)
-		release(t, acquire(t, engine(t, s), "k", core.WithWait(10*time.Second)))
+		release(t, acquire(t, newEngine(t, s), "k", core.WithWait(10*time.Second)))
 	})
 }
 
 // The server has recovered but does not have the lease yet. If it granted the key to another engine
 // of this process, that grant would be void and the lease lost for nothing.
 func TestResync_DeferredLeaseExcludesOwnProcess(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
 		b := fallback.Wrap(s)
-		one, two := engine(t, b), engine(t, b)
+		one, two := newEngine(t, b), newEngine(t, b)
 		s.set("", down)
 		lease := acquire(t, one, "k")
 		wantState(t, one, "", "open")
@@ -334,12 +334,12 @@ func TestResync_DeferredLeaseExcludesOwnProcess(t *testing.T) {
 }
 
 func TestProbe_RejectedTTLIsNoRecovery(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(brief{s}), core.WithTTL(briefTTL))
-		open(t, s, locks, down)
+		locks := newEngine(t, fallback.Wrap(maxTTLStore{s}), core.WithTTL(maxStoreTTL))
+		openBreaker(t, s, locks, down)
 		time.Sleep(5 * time.Second)
-		if state := states(locks)[""]; state == "closed" {
+		if state := breakerStates(locks)[""]; state == "closed" {
 			t.Errorf("the breaker is %s", state)
 		}
 		s.set("", none)
@@ -355,11 +355,11 @@ func TestResync_ManyLeases(t *testing.T) {
 		"overloaded": {each: 500 * time.Microsecond, limit: 7 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				s := newStore()
-				there := &lagging{Backend: s, rtt: c.rtt, each: c.each, timeout: 90 * time.Millisecond}
-				locks, elsewhere := engine(t, fallback.Wrap(there), core.WithTTL(time.Hour)), engine(t, s)
-				open(t, s, locks, down)
+				remote := &slowGrantBackend{Backend: s, rtt: c.rtt, each: c.each, timeout: 90 * time.Millisecond}
+				locks, elsewhere := newEngine(t, fallback.Wrap(remote), core.WithTTL(time.Hour)), newEngine(t, s)
+				openBreaker(t, s, locks, down)
 				leases := make([]*core.Lease, 3000)
 				for i := range leases {
 					leases[i] = acquire(t, locks, fmt.Sprint(i))
@@ -368,9 +368,9 @@ func TestResync_ManyLeases(t *testing.T) {
 				for calls := s.count(); s.count() < calls+64; {
 					time.Sleep(time.Millisecond)
 				}
-				began := time.Now()
+				start := time.Now()
 				wantState(t, locks, "", "closed")
-				if took := time.Since(began); took > c.limit {
+				if took := time.Since(start); took > c.limit {
 					t.Errorf("it took %v, want %v at most", took, c.limit)
 				}
 				for _, lease := range leases {
@@ -387,23 +387,23 @@ func TestResync_ManyLeases(t *testing.T) {
 // A RedLock waits a quarter of the TTL for its nodes, so a much shorter probe would fail where real
 // locks work.
 func TestProbe_UsesLongestAllowedTTL(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(&lagging{Backend: brief{s}, rtt: briefTTL / 10, timeout: time.Second}), core.WithTTL(briefTTL))
-		open(t, s, locks, none)
+		locks := newEngine(t, fallback.Wrap(&slowGrantBackend{Backend: maxTTLStore{s}, rtt: maxStoreTTL / 10, timeout: time.Second}), core.WithTTL(maxStoreTTL))
+		openBreaker(t, s, locks, none)
 		wantState(t, locks, "", "closed")
 	})
 }
 
-// lagging takes two round trips per grant, plus some time for each grant in flight. Like a RedLock,
+// slowGrantBackend takes two round trips per grant, plus some time for each grant in flight. Like a RedLock,
 // it gives up after a quarter of the TTL or after its timeout.
-type lagging struct {
+type slowGrantBackend struct {
 	core.Backend
 	rtt, each, timeout time.Duration
 	inFlight           atomic.Int64
 }
 
-func (l *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (l *slowGrantBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	grant, err := l.Backend.Acquire(ctx, h)
 	if err != nil {
 		return grant, err
@@ -419,15 +419,15 @@ func (l *lagging) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, err
 // Other processes can take the key after recovery, so a lease that the server rejects cannot
 // continue.
 func TestResync_RefusedLeaseIsLost(t *testing.T) {
-	for refusal, ttl := range map[error]time.Duration{core.ErrInvalidOption: time.Hour, core.ErrDenied: briefTTL, core.ErrConflict: briefTTL} {
-		bubble(t, func(t *testing.T) {
+	for refusal, ttl := range map[error]time.Duration{core.ErrInvalidOption: time.Hour, core.ErrDenied: maxStoreTTL, core.ErrConflict: maxStoreTTL} {
+		onFakeClock(t, func(t *testing.T) {
 			s := newStore()
-			locks := engine(t, fallback.Wrap(brief{s}, fallback.WithOnDegraded(func(d fallback.Degradation) {
+			locks := newEngine(t, fallback.Wrap(maxTTLStore{s}, fallback.WithOnDegraded(func(d fallback.Degradation) {
 				if d.What == fallback.TakenElsewhere {
 					t.Errorf("nobody has taken %s", d.Key)
 				}
-			})), core.WithTTL(briefTTL))
-			open(t, s, locks, down)
+			})), core.WithTTL(maxStoreTTL))
+			openBreaker(t, s, locks, down)
 			refused, other := acquire(t, locks, "refused", core.WithTTL(ttl)), acquire(t, locks, "other")
 			s.set("refused", map[error]fault{core.ErrDenied: denied, core.ErrConflict: wrongType}[refusal])
 			s.set("", none)

@@ -19,22 +19,22 @@ import (
 func TestRedis_HangsAndKeepsData(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	var reported alarms
-	locks := engine(t, fallback.Wrap(core.Redis(server.Client()), reported.option()))
-	elsewhere := engine(t, core.Redis(server.Client()))
+	var reported degradations
+	locks := newEngine(t, fallback.Wrap(core.Redis(server.Client()), reported.option()))
+	elsewhere := newEngine(t, core.Redis(server.Client()))
 	var leases []*core.Lease
 	for i := range 50 {
 		leases = append(leases, acquire(t, locks, fmt.Sprint("order:", i), core.WithTTL(time.Duration(7+i%20)*time.Second)))
 	}
 	server.Pause()
-	began := time.Now()
+	start := time.Now()
 	lease := acquire(t, locks, "order:50", core.WithWait(10*time.Second))
-	t.Logf("served after %v", time.Since(began))
+	t.Logf("served after %v", time.Since(start))
 	if !lease.Degraded() {
 		t.Error("not degraded")
 	}
 	leases = append(leases, lease)
-	time.Sleep(time.Until(began.Add(8 * time.Second)))
+	time.Sleep(time.Until(start.Add(8 * time.Second)))
 	server.Resume()
 	wantState(t, locks, "", "closed")
 	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
@@ -48,7 +48,7 @@ func TestRedis_HangsAndKeepsData(t *testing.T) {
 		}
 	}
 	if n := reported.count(fallback.TakenElsewhere); n > 0 {
-		t.Errorf("%d alarms", n)
+		t.Errorf("%d keys were reported as taken elsewhere", n)
 	}
 	for _, lease := range leases {
 		release(t, lease)
@@ -59,8 +59,8 @@ func TestRedis_RestartsEmpty(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	b := fallback.Wrap(core.Redis(server.Client()))
-	one, two := engine(t, b), engine(t, b)
-	elsewhere := engine(t, core.Redis(server.Client()))
+	one, two := newEngine(t, b), newEngine(t, b)
+	elsewhere := newEngine(t, core.Redis(server.Client()))
 	before := acquire(t, one, "before")
 	server.Kill()
 	during := acquire(t, one, "during", core.WithWait(5*time.Second))
@@ -89,8 +89,8 @@ func TestRedis_OutOfMemory(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
 	rdb := server.Client()
-	locks := engine(t, fallback.Wrap(core.Redis(rdb)))
-	elsewhere := engine(t, core.Redis(server.Client()))
+	locks := newEngine(t, fallback.Wrap(core.Redis(rdb)))
+	elsewhere := newEngine(t, core.Redis(server.Client()))
 	lease := acquire(t, locks, "k")
 	config := func(maxmemory string) {
 		t.Helper()
@@ -100,11 +100,11 @@ func TestRedis_OutOfMemory(t *testing.T) {
 	}
 	defer release(t, acquire(t, elsewhere, "busy"))
 	config("1")
-	var asks sync.WaitGroup
+	var callers sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
-	asks.Go(func() { // a full server still refuses held keys
+	callers.Go(func() { // a full server still refuses held keys
 		for ctx.Err() == nil {
-			if lease, err := locks.Acquire(ctx, "busy"); err == nil { // here
+			if lease, err := locks.Acquire(ctx, "busy"); err == nil { // granted locally
 				release(t, lease)
 			}
 			time.Sleep(10 * time.Millisecond)
@@ -112,7 +112,7 @@ func TestRedis_OutOfMemory(t *testing.T) {
 	})
 	other := acquire(t, locks, "other")
 	cancel()
-	asks.Wait()
+	callers.Wait()
 	if !other.Degraded() {
 		t.Error("not degraded")
 	}
@@ -135,7 +135,7 @@ func TestRedis_OutOfMemory(t *testing.T) {
 
 func TestRedis_WithoutReplica(t *testing.T) {
 	t.Parallel()
-	locks := engine(t, fallback.Wrap(core.Redis(redistest.Start(t).Client())))
+	locks := newEngine(t, fallback.Wrap(core.Redis(redistest.Start(t).Client())))
 	for range 10 {
 		if _, err := locks.Acquire(t.Context(), "a", core.WithReplicas(1, 150*time.Millisecond)); !errors.Is(err, core.ErrUnavailable) {
 			t.Fatal(err)
@@ -151,9 +151,9 @@ func TestRedis_WithoutReplica(t *testing.T) {
 func TestRedis_SlotMigration(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 0)
-	var reported alarms
-	locks := engine(t, fallback.Wrap(core.Redis(cluster.Client()), reported.option()))
-	elsewhere := engine(t, core.Redis(cluster.Client()))
+	var reported degradations
+	locks := newEngine(t, fallback.Wrap(core.Redis(cluster.Client()), reported.option()))
+	elsewhere := newEngine(t, core.Redis(cluster.Client()))
 	held := acquire(t, elsewhere, "order:0")
 	move := cluster.StartMigration("order:0")
 	for _, next := range []func(){move.MoveKeys, move.Finish, func() {}} {
@@ -190,10 +190,10 @@ func TestRedis_SlotMigrationWithAnyClient(t *testing.T) {
 		"no redirects": following(-1), "2 redirects": following(2), "3 redirects": following(3), "1000 redirects": following(1000),
 		"a wrapper": struct{ redis.UniversalClient }{following(2)},
 	} {
-		engines[name] = engine(t, fallback.Wrap(core.Redis(rdb), atOnce))
+		engines[name] = newEngine(t, fallback.Wrap(core.Redis(rdb), atOnce))
 		release(t, acquire(t, engines[name], "order:0"))
 	}
-	engines["its first call"] = engine(t, fallback.Wrap(core.Redis(following(1000)), atOnce))
+	engines["its first call"] = newEngine(t, fallback.Wrap(core.Redis(following(1000)), atOnce))
 	cluster.StartMigration("order:0").MoveKeys()
 	var callers sync.WaitGroup
 	for name, locks := range engines {
@@ -212,7 +212,7 @@ func TestRedis_ClusterMasterDies(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 1)
 	b := fallback.Wrap(core.Redis(cluster.Client()))
-	locks, elsewhere := engine(t, b), engine(t, core.Redis(cluster.Client()))
+	locks, elsewhere := newEngine(t, b), newEngine(t, core.Redis(cluster.Client()))
 	var leases []*core.Lease
 	for i := range 30 {
 		leases = append(leases, acquire(t, locks, fmt.Sprint("order:", i)))
@@ -236,7 +236,7 @@ func TestRedis_ClusterMasterDies(t *testing.T) {
 			}
 		}
 		if time.Now().After(end) {
-			t.Fatalf("still without the new master: %v, %v", err, states(locks))
+			t.Fatalf("still without the new master: %v, %v", err, breakerStates(locks))
 		}
 	}
 	time.Sleep(3 * time.Second) // a retry of the old master's breaker
@@ -257,7 +257,7 @@ func TestRedLock_MajorityFails(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := redistest.StartN(t, 3)
-			locks := engine(t, fallback.Wrap(core.RedLock([]redis.UniversalClient{servers[0].Client(), servers[1].Client(), servers[2].Client()})))
+			locks := newEngine(t, fallback.Wrap(core.RedLock([]redis.UniversalClient{servers[0].Client(), servers[1].Client(), servers[2].Client()})))
 			release(t, acquire(t, locks, "before", core.WithWait(10*time.Second)))
 
 			fail(servers[0])

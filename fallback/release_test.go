@@ -18,17 +18,17 @@ import (
 func TestRelease_RemoteLeaseDuringOutage(t *testing.T) {
 	for name, f := range map[string]fault{"a full server frees at once": full, "a hung server is released after recovery": hung} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
 				s := newStore()
-				locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s)
+				locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s)
 				lease := acquire(t, locks, "k")
-				open(t, s, locks, f)
-				began := time.Now()
+				openBreaker(t, s, locks, f)
+				start := time.Now()
 				release(t, lease)
-				if took := time.Since(began); took > 100*time.Millisecond {
+				if took := time.Since(start); took > 100*time.Millisecond {
 					t.Errorf("the release took %v", took)
 				}
-				release(t, acquire(t, locks, "k")) // it is free here
+				release(t, acquire(t, locks, "k")) // it is free in this process
 				if f == hung {
 					s.set("", none)
 					wantState(t, locks, "", "closed")
@@ -44,25 +44,25 @@ func TestRelease_RemoteLeaseDuringOutage(t *testing.T) {
 
 // The server hangs while many locks are released, and recovers before those calls time out.
 func TestRelease_LateRepliesFreeMemory(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks := engine(t, fallback.Wrap(s))
+		locks := newEngine(t, fallback.Wrap(s))
 		var leases []*core.Lease
 		for i := range 2000 {
 			leases = append(leases, acquire(t, locks, fmt.Sprint("order:", i), core.WithTTL(time.Minute)))
 		}
-		open(t, s, locks, hung)
-		before := heap()
+		openBreaker(t, s, locks, hung)
+		before := heapSize()
 		for _, lease := range leases {
 			go func() { _ = lease.Complete(t.Context(), make([]byte, 10<<10), 5*time.Second) }()
 		}
 		clear(leases)
 		time.Sleep(100 * time.Millisecond)
-		during := heap()
+		during := heapSize()
 		s.set("", none)
 		wantState(t, locks, "", "closed")
 		time.Sleep(time.Minute)
-		if after := heap(); after-before > (during-before)/20 {
+		if after := heapSize(); after-before > (during-before)/20 {
 			t.Errorf("%d kB before, %d kB during, %d kB after", before>>10, during>>10, after>>10)
 		}
 		runtime.KeepAlive(locks)
@@ -71,14 +71,14 @@ func TestRelease_LateRepliesFreeMemory(t *testing.T) {
 
 // The resync takes seconds, and another process has taken every second key.
 func TestRelease_DuringResyncReportsLoss(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s)), engine(t, s.memory)
+		locks, elsewhere := newEngine(t, fallback.Wrap(s)), newEngine(t, s.memory)
 		leases := make([]*core.Lease, 320)
 		for i := range leases {
 			leases[i] = acquire(t, locks, fmt.Sprint(i))
 		}
-		open(t, s, locks, down)
+		openBreaker(t, s, locks, down)
 		for i := 0; i < len(leases); i += 2 {
 			_ = elsewhere.ForceRelease(t.Context(), leases[i].Key())
 			acquire(t, elsewhere, leases[i].Key())
@@ -100,10 +100,10 @@ func TestRelease_DuringResyncReportsLoss(t *testing.T) {
 }
 
 func TestRelease_DoesNotWaitForWholeResync(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := engine(t, fallback.Wrap(s), core.WithTTL(time.Hour)), engine(t, s.memory)
-		open(t, s, locks, down)
+		locks, elsewhere := newEngine(t, fallback.Wrap(s), core.WithTTL(time.Hour)), newEngine(t, s.memory)
+		openBreaker(t, s, locks, down)
 		for i := range 4100 { // five batches of a second each
 			acquire(t, locks, fmt.Sprint(i))
 		}
@@ -136,10 +136,10 @@ func TestRelease_DoesNotWaitForWholeResync(t *testing.T) {
 	})
 }
 
-// dropsResults is a store that stores completions without their results.
-type dropsResults struct{ *store }
+// dropsResultsStore is a store that stores completions without their results.
+type dropsResultsStore struct{ *store }
 
-func (d dropsResults) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (d dropsResultsStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	hasResult := after.Result != nil
 	after.Result = nil
 	others, err := d.store.Release(ctx, h, after)
@@ -150,12 +150,12 @@ func (d dropsResults) Release(ctx context.Context, h driver.Hold, after driver.A
 }
 
 func TestRelease_PassesOnDroppedResult(t *testing.T) {
-	bubble(t, func(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
 		c := newCluster()
 		b := fallback.Wrap(struct {
-			dropsResults
+			dropsResultsStore
 			driver.Sharded
-		}{dropsResults(c), c})
+		}{dropsResultsStore(c), c})
 		h := driver.Hold{Key: driver.Key{Name: "a1"}, Owner: driver.NewOwner(), TTL: time.Minute}
 		c.set("a", down)
 		if _, err := b.Acquire(t.Context(), h); err != nil {

@@ -13,19 +13,19 @@ import (
 // glitch fails many calls at once.
 const sampleWindow = 100 * time.Millisecond
 
-// evidence is what an ErrUnavailable says about the server.
-type evidence uint8
+// failureClass is what an ErrUnavailable says about the server.
+type failureClass uint8
 
 const (
-	serverDown     evidence = iota
-	inconclusive            // the backend does not know whether the server is down
-	excludedByUser          // an outage that IsExcluded says not to count
-	acceptedByUser          // an outage that IsSuccessful says to count as a success
+	serverDown     failureClass = iota
+	inconclusive                // the backend does not know whether the server is down
+	excludedByUser              // an outage that IsExcluded says not to count
+	acceptedByUser              // an outage that IsSuccessful says to count as a success
 )
 
 // classify returns what err, an ErrUnavailable from a call for h, says about the server. It runs
 // user code, so b.mu must not be held.
-func (b *Backend) classify(h driver.Hold, err error) evidence {
+func (b *Backend) classify(h driver.Hold, err error) failureClass {
 	// A custom backend may report missing replicas as a plain ErrUnavailable.
 	mayLackReplicas := h.Replicas > 0 && !errors.Is(err, driver.ErrUnsent)
 	var quarantine *driver.QuarantineError

@@ -68,8 +68,8 @@ func (s *store) count() int {
 	return s.calls
 }
 
-// reach calls do, or fails as the server of key does. takes is set for a call that takes a lock.
-func reach[T any](s *store, key driver.Key, takes bool, do func(memory core.Backend) (T, error)) (reply T, err error) {
+// callServer calls do, or fails as the server of key does. takes is set for a call that takes a lock.
+func callServer[T any](s *store, key driver.Key, takes bool, do func(memory core.Backend) (T, error)) (reply T, err error) {
 	s.mu.Lock()
 	s.calls++
 	memory, f := s.memory, max(s.faults[""], s.faults[s.node(key)], s.faults[key.Name])
@@ -119,7 +119,7 @@ func (s *store) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error
 	}
 	replicas := h.Replicas
 	h.Replicas = 0
-	grant, err := reach(s, h.Key, true, func(m core.Backend) (driver.Grant, error) { return m.Acquire(ctx, h) })
+	grant, err := callServer(s, h.Key, true, func(m core.Backend) (driver.Grant, error) { return m.Acquire(ctx, h) })
 	if err == nil && replicas > 0 {
 		return driver.Grant{}, fmt.Errorf("%w: its only replica is dead", driver.ErrUnavailable)
 	}
@@ -127,11 +127,11 @@ func (s *store) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error
 }
 
 func (s *store) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	return reach(s, h.Key, false, func(m core.Backend) (driver.Grant, error) { return m.Extend(ctx, h) })
+	return callServer(s, h.Key, false, func(m core.Backend) (driver.Grant, error) { return m.Extend(ctx, h) })
 }
 
 func (s *store) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	return reach(s, h.Key, false, func(m core.Backend) (bool, error) { return m.Release(ctx, h, after) })
+	return callServer(s, h.Key, false, func(m core.Backend) (bool, error) { return m.Release(ctx, h, after) })
 }
 
 func (s *store) Watch(key driver.Key, wake func(turn string)) (stop func()) {
@@ -141,11 +141,11 @@ func (s *store) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 }
 
 func (s *store) Inspect(ctx context.Context, key driver.Key) (driver.Info, error) {
-	return reach(s, key, false, func(m core.Backend) (driver.Info, error) { return m.(driver.Inspector).Inspect(ctx, key) })
+	return callServer(s, key, false, func(m core.Backend) (driver.Info, error) { return m.(driver.Inspector).Inspect(ctx, key) })
 }
 
 func (s *store) ForceRelease(ctx context.Context, key driver.Key) error {
-	_, err := reach(s, key, false, func(m core.Backend) (any, error) { return nil, m.(driver.Inspector).ForceRelease(ctx, key) })
+	_, err := callServer(s, key, false, func(m core.Backend) (any, error) { return nil, m.(driver.Inspector).ForceRelease(ctx, key) })
 	return err
 }
 
@@ -164,21 +164,21 @@ func (c cluster) Node(key driver.Key) string {
 	return c.node(key)
 }
 
-// distant is a cluster whose Acquire calls arrive after a short delay.
-type distant struct{ cluster }
+// delayedAcquireCluster is a cluster whose Acquire calls arrive after a short delay.
+type delayedAcquireCluster struct{ cluster }
 
-func (d distant) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (d delayedAcquireCluster) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	time.Sleep(20 * time.Millisecond)
 	return d.cluster.Acquire(ctx, h)
 }
 
-// belated is a store whose first Acquire fails, and reaches the server much later.
-type belated struct {
+// lateAcquireStore is a store whose first Acquire fails, and reaches the server much later.
+type lateAcquireStore struct {
 	*store
 	once sync.Once
 }
 
-func (b *belated) Acquire(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
+func (b *lateAcquireStore) Acquire(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
 	b.once.Do(func() {
 		time.AfterFunc(8*time.Second, func() { _, _ = b.store.Acquire(ctx, h) })
 		err = driver.ErrUnavailable
@@ -189,23 +189,23 @@ func (b *belated) Acquire(ctx context.Context, h driver.Hold) (grant driver.Gran
 	return b.store.Acquire(ctx, h)
 }
 
-// picky is a store that never accepts a large result.
-type picky struct{ *store }
+// smallResultStore is a store that never accepts a large result.
+type smallResultStore struct{ *store }
 
-func (p picky) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (p smallResultStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	if len(after.Result) > 1<<20 {
 		return false, fmt.Errorf("%w: connection reset by peer", driver.ErrUnavailable)
 	}
 	return p.store.Release(ctx, h, after)
 }
 
-// relapsing is a store that hangs on every completion.
-type relapsing struct {
+// completionHangsStore is a store that hangs on every completion.
+type completionHangsStore struct {
 	*store
 	hangs atomic.Bool
 }
 
-func (r *relapsing) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (r *completionHangsStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	if after.Keep > 0 && r.hangs.Load() {
 		time.Sleep(driver.TripLimit)
 		return false, driver.ErrUnavailable
@@ -213,51 +213,51 @@ func (r *relapsing) Release(ctx context.Context, h driver.Hold, after driver.Aft
 	return r.store.Release(ctx, h, after)
 }
 
-// lossy is a store that executes each owner's first Acquire of "k" and loses the reply. Releases
+// lostReplyStore is a store that executes each owner's first Acquire of "k" and loses the reply. Releases
 // arrive after a short delay.
-type lossy struct {
+type lostReplyStore struct {
 	*store
-	asked map[string]bool
+	requested map[string]bool
 }
 
-func (l lossy) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (l lostReplyStore) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	grant, err := l.store.Acquire(ctx, h)
-	if err == nil && h.Key.Name == "k" && !l.asked[h.Owner] {
-		l.asked[h.Owner] = true
+	if err == nil && h.Key.Name == "k" && !l.requested[h.Owner] {
+		l.requested[h.Owner] = true
 		return driver.Grant{}, driver.ErrUnavailable
 	}
 	return grant, err
 }
 
-func (l lossy) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (l lostReplyStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	time.Sleep(100 * time.Millisecond)
 	return l.store.Release(ctx, h, after)
 }
 
-// brief is a store that rejects long TTLs without calling its server, as a RedLock does.
-type brief struct{ *store }
+// maxTTLStore is a store that rejects long TTLs without calling its server, as a RedLock does.
+type maxTTLStore struct{ *store }
 
-const briefTTL = 900 * time.Millisecond
+const maxStoreTTL = 900 * time.Millisecond
 
-func (b brief) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	if h.TTL > briefTTL {
+func (b maxTTLStore) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	if h.TTL > maxStoreTTL {
 		return driver.Grant{}, driver.ErrInvalidOption
 	}
 	return b.store.Acquire(ctx, h)
 }
 
-// guarded is a store that denies ForceRelease.
-type guarded struct{ *store }
+// noForceStore is a store that denies ForceRelease.
+type noForceStore struct{ *store }
 
-func (guarded) ForceRelease(context.Context, driver.Key) error { return driver.ErrDenied }
+func (noForceStore) ForceRelease(context.Context, driver.Key) error { return driver.ErrDenied }
 
-// deaf is a store that does not reply to the first release.
-type deaf struct {
+// failedReleaseStore is a store that does not reply to the first release.
+type failedReleaseStore struct {
 	*store
 	released atomic.Bool
 }
 
-func (d *deaf) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (d *failedReleaseStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	if !d.released.Swap(true) {
 		return false, driver.ErrUnavailable
 	}

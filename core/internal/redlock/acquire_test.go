@@ -13,7 +13,7 @@ import (
 )
 
 func TestAcquire_NeedsMajority(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		nodes[0].stop()
 		nodes[1].stop()
 		h := hold("k")
@@ -26,12 +26,12 @@ func TestAcquire_NeedsMajority(t *testing.T) {
 		}
 
 		nodes[2].stop()
-		began := time.Now()
+		start := time.Now()
 		h = hold("k")
 		if _, err := r.Acquire(t.Context(), h); !errors.Is(err, driver.ErrUnavailable) {
 			t.Errorf("without a majority: %v", err)
 		}
-		if took := time.Since(began); took > DefaultNodeTimeout+distance {
+		if took := time.Since(start); took > DefaultNodeTimeout+maxLatency {
 			t.Errorf("that took %v", took)
 		}
 		_, _ = r.Release(t.Context(), h, driver.After{}) // what the engine does then, again and again
@@ -51,7 +51,7 @@ func TestAcquire_NeedsMajority(t *testing.T) {
 }
 
 func TestAcquire_RollsBackMinority(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		rival := withSignature(hold("k"))
 		for _, n := range nodes[:3] {
 			if _, err := n.Acquire(t.Context(), rival); err != nil {
@@ -64,7 +64,7 @@ func TestAcquire_RollsBackMinority(t *testing.T) {
 		if !errors.As(err, &busy) || busy.RetryAfter < 29*time.Second {
 			t.Errorf("got %v", err)
 		}
-		time.Sleep(3 * distance)
+		time.Sleep(3 * maxLatency)
 		if have := fmt.Sprint(holders(t, nodes[:4])); have != "[node0 node1 node2]" {
 			t.Errorf("%s have it", have)
 		}
@@ -78,7 +78,7 @@ func TestAcquire_RollsBackMinority(t *testing.T) {
 
 func TestAcquire_SplitVoteHasOneWinner(t *testing.T) {
 	for range 20 {
-		bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 			errs := make(chan error, 3)
 			for range cap(errs) {
 				r := New(r.asNodes())
@@ -107,7 +107,7 @@ func TestAcquire_SplitVoteHasOneWinner(t *testing.T) {
 
 // Nobody is known to have a majority, so the caller is not told to wait for a whole TTL.
 func TestAcquire_SplitVoteWithHungNode(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		for _, n := range nodes[:2] {
 			if _, err := n.Acquire(t.Context(), withSignature(hold("k"))); err != nil {
 				t.Fatal(err)
@@ -125,7 +125,7 @@ func TestAcquire_SplitVoteWithHungNode(t *testing.T) {
 
 // One node hangs, and two rivals hold the key at some of the others.
 func TestAcquire_WaitsForHungNodeOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		rivals := []driver.Hold{withSignature(hold("k")), withSignature(hold("k"))}
 		for i, n := range nodes[:3] {
 			if _, err := n.Acquire(t.Context(), rivals[i/2]); err != nil {
@@ -135,11 +135,11 @@ func TestAcquire_WaitsForHungNodeOnce(t *testing.T) {
 		nodes[4].stop()
 		var took time.Duration
 		for range 2 {
-			asked := time.Now()
+			start := time.Now()
 			if _, err := r.Acquire(t.Context(), hold("k")); !errors.Is(err, driver.ErrNotAcquired) {
 				t.Errorf("got %v", err)
 			}
-			took = time.Since(asked)
+			took = time.Since(start)
 		}
 		if took >= DefaultNodeTimeout {
 			t.Errorf("the second call took %v", took)
@@ -150,7 +150,7 @@ func TestAcquire_WaitsForHungNodeOnce(t *testing.T) {
 
 // Two nodes are down, and two rivals hold one node each. A majority replies, so the key is busy.
 func TestAcquire_BusyKeyIsNoOutage(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		for _, n := range nodes[:2] {
 			if _, err := n.Acquire(t.Context(), withSignature(hold("k"))); err != nil {
 				t.Fatal(err)
@@ -167,7 +167,7 @@ func TestAcquire_BusyKeyIsNoOutage(t *testing.T) {
 }
 
 func TestAcquire_WinnerLeavesWaitQueues(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		if _, err := nodes[4].Acquire(t.Context(), withSignature(hold("k"))); err != nil {
 			t.Fatal(err)
 		}
@@ -183,7 +183,7 @@ func TestAcquire_WinnerLeavesWaitQueues(t *testing.T) {
 // The winner takes the nodes that its rival rolls back, so that its hold survives the loss of a
 // node.
 func TestAcquire_WinnerRepairsRivalsNodes(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		for _, n := range nodes[3:] {
 			rival := hold("k")
 			if _, err := n.memory().Acquire(t.Context(), rival); err != nil {
@@ -203,7 +203,7 @@ func TestAcquire_WinnerRepairsRivalsNodes(t *testing.T) {
 
 // The work ran twice, and the second result reached some nodes first.
 func TestAcquire_ReturnsResultOfMajority(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		for i, result := range []string{"second", "first", "first", "first", "second"} {
 			_, _ = nodes[i].memory().Release(t.Context(), hold("k"), driver.After{Keep: time.Minute, Result: []byte(result), Late: true})
 		}
@@ -241,7 +241,7 @@ func TestAcquire_NotRefusedByOwnPendingReleases(t *testing.T) {
 		for i := range slow {
 			nodes[i] = slowRelease{nodes[i], &slow[i]}
 		}
-		r := enrolled(t, nodes)
+		r := newEnrolled(t, nodes)
 
 		for i := range slow {
 			h := hold("k")

@@ -57,7 +57,7 @@ func TestRedis_SlowConnectionSetup(t *testing.T) {
 			for _, s := range redistest.StartN(t, 3) {
 				all = append(all, connect(t, s))
 			}
-			r := enrolled(t, Redis(all))
+			r := newEnrolled(t, Redis(all))
 
 			var callers sync.WaitGroup
 			for i := range 8 {
@@ -115,11 +115,11 @@ func TestRedis_BackupIsNoDataLoss(t *testing.T) {
 					rdb.Set(t.Context(), markerKey, id+" EPOCH enrolled", 0)
 				}
 			}
-			r := patient(t, servers)
+			r := newOnServers(t, servers)
 
 			backUp(t, servers[0])
 			backUp(t, servers[1])
-			for _, process := range []*RedLock{r, patient(t, servers)} {
+			for _, process := range []*RedLock{r, newOnServers(t, servers)} {
 				if err := lockOnce(t.Context(), process, "k", driver.Exclusive); err != nil {
 					t.Error(err)
 				}
@@ -225,7 +225,7 @@ func TestRedis_HookPrefixesKeys(t *testing.T) {
 			for _, rdb := range all {
 				rdb.AddHook(prefixKeys(prefix))
 			}
-			r := enrolled(t, Redis(all), WithNodeTimeout(time.Second))
+			r := newEnrolled(t, Redis(all), WithNodeTimeout(time.Second))
 			ctx := context.WithValue(t.Context(), tenantKey{}, "a:")
 
 			if err := lockOnce(ctx, r, "k", driver.Shared); err != nil {
@@ -270,7 +270,7 @@ func TestRedis_HookSeesNoSecrets(t *testing.T) {
 		}))
 		all = append(all, rdb)
 	}
-	r := enrolled(t, Redis(all), WithNodeTimeout(time.Second))
+	r := newEnrolled(t, Redis(all), WithNodeTimeout(time.Second))
 	commands.Store(0)
 
 	mustAcquire(t, r, &h)
@@ -292,11 +292,11 @@ func TestRedis_WrappedClients(t *testing.T) {
 	for _, rdb := range clients(servers) {
 		wrapped = append(wrapped, struct{ redis.UniversalClient }{rdb})
 	}
-	r := enrolled(t, Redis(wrapped), WithNodeTimeout(time.Second))
+	r := newEnrolled(t, Redis(wrapped), WithNodeTimeout(time.Second))
 
 	h := hold("k")
 	mustAcquire(t, r, &h)
-	mustRefuse(t, patient(t, servers))
+	mustRefuse(t, newOnServers(t, servers))
 	if _, err := r.Release(t.Context(), h, driver.After{}); err != nil {
 		t.Error(err)
 	}

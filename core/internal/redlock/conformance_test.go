@@ -10,10 +10,10 @@ import (
 
 func TestConformance_InMemory(t *testing.T) {
 	_, nodes := newNodes(5)
-	drivertest.Run(t, func(t *testing.T) driver.Backend { return enrolled(t, nodes) })
+	drivertest.Run(t, func(t *testing.T) driver.Backend { return newEnrolled(t, nodes) })
 }
 
 func TestConformance_Redis(t *testing.T) {
 	servers := redistest.StartN(t, 5)
-	drivertest.Run(t, func(t *testing.T) driver.Backend { return enrolled(t, Redis(clients(servers))) })
+	drivertest.Run(t, func(t *testing.T) driver.Backend { return newEnrolled(t, Redis(clients(servers))) })
 }

@@ -15,7 +15,7 @@ import (
 // throughout.
 func TestExtend_SurvivesRollingDataLoss(t *testing.T) {
 	for _, kind := range []driver.Kind{driver.Exclusive, driver.Shared} {
-		bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 			h := hold("k")
 			h.Kind = kind
 			mustAcquire(t, r, &h)
@@ -27,7 +27,7 @@ func TestExtend_SurvivesRollingDataLoss(t *testing.T) {
 					if _, err := r.Extend(t.Context(), h); err != nil {
 						t.Fatal(err)
 					}
-					time.Sleep(3 * distance)
+					time.Sleep(3 * maxLatency)
 					if have := holders(t, nodes); len(have) != 5 {
 						t.Fatalf("only %v have it", have)
 					}
@@ -39,8 +39,8 @@ func TestExtend_SurvivesRollingDataLoss(t *testing.T) {
 
 // A renewal repairs a node that has lost the hold, but never after the release.
 func TestExtend_ConcurrentReleaseLeavesNothing(t *testing.T) {
-	for _, latency := range []time.Duration{0, distance} {
-		bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	for _, latency := range []time.Duration{0, maxLatency} {
+		onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 			for _, n := range nodes {
 				n.latency = latency
 			}
@@ -55,7 +55,7 @@ func TestExtend_ConcurrentReleaseLeavesNothing(t *testing.T) {
 					_, _ = r.Release(t.Context(), h, driver.After{})
 				})
 				both.Wait()
-				time.Sleep(3 * distance)
+				time.Sleep(3 * maxLatency)
 				if have := holders(t, nodes); len(have) > 0 {
 					t.Fatalf("%v have the key for nobody", have)
 				}
@@ -65,7 +65,7 @@ func TestExtend_ConcurrentReleaseLeavesNothing(t *testing.T) {
 }
 
 func TestExtend_NoRepairWithoutMajority(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		for _, n := range nodes[:3] {
@@ -85,8 +85,8 @@ func TestExtend_NoRepairWithoutMajority(t *testing.T) {
 // get the node back, or the next restarts would cost it the majority.
 func TestExtend_RepairsAfterRivalRollsBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, as := newNodes(3)
-		r, h, rival := enrolled(t, as), hold("k"), hold("k")
+		nodes, backends := newNodes(3)
+		r, h, rival := newEnrolled(t, backends), hold("k"), hold("k")
 		mustAcquire(t, r, &h)
 		nodes[0].loseData()
 		if _, err := nodes[0].memory().Acquire(t.Context(), rival); err != nil {

@@ -33,12 +33,12 @@ func newNode(i int) *node {
 }
 
 // newNodes returns nodes that have not been enrolled yet.
-func newNodes(n int) (nodes []*node, as []Node) {
+func newNodes(n int) (nodes []*node, backends []Node) {
 	for i := range n {
 		nodes = append(nodes, newNode(i))
-		as = append(as, nodes[i])
+		backends = append(backends, nodes[i])
 	}
-	return nodes, as
+	return nodes, backends
 }
 
 func (n *node) loseData() {

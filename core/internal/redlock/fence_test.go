@@ -14,13 +14,13 @@ import (
 // lock a second round trip, and prevent hand-offs.
 func TestFence_IgnoresClockOfUnreachedNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, as := newNodes(5)
+		nodes, backends := newNodes(5)
 		for _, n := range nodes {
 			n.clock = time.Second
 		}
-		_ = enrolled(t, as) // by another process
+		_ = newEnrolled(t, backends) // by another process
 		nodes[0].stop()
-		grant, err := enrolled(t, as).Acquire(t.Context(), hold("k"))
+		grant, err := newEnrolled(t, backends).Acquire(t.Context(), hold("k"))
 		if err != nil || grant.Ahead {
 			t.Errorf("got %+v, %v", grant, err)
 		}
@@ -32,7 +32,7 @@ func TestFence_IgnoresClockOfUnreachedNode(t *testing.T) {
 // The clocks differ by more than a round trip, up to an hour, and each grant has another majority.
 func TestFence_GrowsWithSkewedClocks(t *testing.T) {
 	for _, fast := range []time.Duration{20 * time.Millisecond, time.Second, time.Hour} {
-		bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 			nodes[0].clock = fast
 			last := int64(0)
 			for i := range 300 {
@@ -54,7 +54,7 @@ func TestFence_GrowsWithSkewedClocks(t *testing.T) {
 					time.Sleep(h.TTL)
 				}
 				nodes[i%5].resume()
-				time.Sleep(3 * distance)
+				time.Sleep(3 * maxLatency)
 			}
 		})
 	}
@@ -63,7 +63,7 @@ func TestFence_GrowsWithSkewedClocks(t *testing.T) {
 // After a ForceRelease, tokens are ahead of all clocks for a while. A holder that is forced out
 // then must still have the smaller token.
 func TestFence_GrowsAcrossTwoForceReleases(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		first, second := hold("k"), hold("k")
 		if err := r.ForceRelease(t.Context(), first.Key); err != nil {
 			t.Fatal(err)
@@ -76,7 +76,7 @@ func TestFence_GrowsAcrossTwoForceReleases(t *testing.T) {
 		mustAcquire(t, r, &first)
 		nodes[3].resume()
 		nodes[4].resume()
-		time.Sleep(3 * distance)
+		time.Sleep(3 * maxLatency)
 		for _, n := range nodes { // as by a ForceRelease that sent its token before this grant
 			_ = n.memory().ForceRelease(t.Context(), first.Key)
 		}
@@ -94,7 +94,7 @@ func TestFence_GrowsAcrossTwoForceReleases(t *testing.T) {
 // One clock is an hour ahead, and all nodes know a token from it. The other clocks do not catch up
 // with the tokens that follow.
 func TestFence_GrowsAheadOfMostClocks(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		nodes[0].clock = time.Hour
 		<-r.startProbe(0).done // it knows of that
 		first := hold("k")
@@ -134,8 +134,8 @@ func (r *RedLock) asNodes() (nodes []Node) {
 // A ForceRelease moves the tokens ahead. Nodes that lose this must not grant smaller ones, however
 // short their quarantine is.
 func TestFence_GrowsWhenForceReleaseIsLost(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
-		r = enrolled(t, r.asNodes(), WithMaxTTL(500*time.Millisecond))
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		r = newEnrolled(t, r.asNodes(), WithMaxTTL(500*time.Millisecond))
 		first, second := hold("k"), hold("k")
 		first.TTL, second.TTL = 500*time.Millisecond, 500*time.Millisecond
 		if err := r.ForceRelease(t.Context(), driver.Key{Name: "other"}); err != nil {
@@ -145,7 +145,7 @@ func TestFence_GrowsWhenForceReleaseIsLost(t *testing.T) {
 		for _, n := range nodes[:3] {
 			n.loseData()
 		}
-		r = enrolled(t, r.asNodes(), WithMaxTTL(500*time.Millisecond))
+		r = newEnrolled(t, r.asNodes(), WithMaxTTL(500*time.Millisecond))
 		time.Sleep(600 * time.Millisecond)
 		for _, n := range nodes[3:] {
 			n.stop()
@@ -161,9 +161,9 @@ func TestFence_GrowsWhenForceReleaseIsLost(t *testing.T) {
 // more than a round trip.
 func TestFence_GrowsFromReaderToReader(t *testing.T) {
 	for _, fast := range []time.Duration{10 * time.Millisecond, 100 * time.Millisecond, time.Hour} {
-		bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 			nodes[0].clock = fast
-			other := enrolled(t, r.asNodes())
+			other := newEnrolled(t, r.asNodes())
 			first, second := hold("k"), hold("k")
 			first.Kind, second.Kind = driver.Shared, driver.Shared
 			nodes[0].stop()
@@ -179,7 +179,7 @@ func TestFence_GrowsFromReaderToReader(t *testing.T) {
 // No node has received the token of the deleted hold. The engine takes the larger token for the
 // newer hold.
 func TestFence_GrowsInProcessAfterKeyIsDeleted(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		nodes[0].clock = 100 * time.Millisecond
 		first, second := hold("k"), hold("k")
 		acquireWithout(t, r, &first, nodes[3:]...)
@@ -205,7 +205,7 @@ func acquireWithout(t *testing.T, r *RedLock, h *driver.Hold, stopped ...*node) 
 	for _, n := range stopped {
 		n.resume()
 	}
-	time.Sleep(2 * distance)
+	time.Sleep(2 * maxLatency)
 }
 
 // noExtend is a node that grants holds but fails every Extend.
@@ -216,8 +216,8 @@ func (noExtend) Extend(context.Context, driver.Hold) (driver.Grant, error) {
 }
 
 func TestFence_ReaderNeedsOneRoundTripWithClocksInSync(t *testing.T) {
-	bubble(t, func(t *testing.T, _ *RedLock, nodes []*node) {
-		r := enrolled(t, []Node{noExtend{nodes[0]}, noExtend{nodes[1]}, noExtend{nodes[2]}})
+	onFakeClock(t, func(t *testing.T, _ *RedLock, nodes []*node) {
+		r := newEnrolled(t, []Node{noExtend{nodes[0]}, noExtend{nodes[1]}, noExtend{nodes[2]}})
 		nodes[0].stop()
 		nodes[1].stop()
 		time.AfterFunc(20*time.Millisecond, nodes[0].resume)

@@ -11,14 +11,14 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// failing is a node whose Acquire returns err, if that is set, after delay.
-type failing struct {
+// failingNode is a node whose Acquire returns err, if that is set, after delay.
+type failingNode struct {
 	Node
 	err   error
 	delay time.Duration
 }
 
-func (f failing) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (f failingNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	time.Sleep(f.delay)
 	if f.err != nil {
 		return driver.Grant{}, f.err
@@ -28,25 +28,25 @@ func (f failing) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, erro
 
 func TestAcquire_OutageOnlyIfMajorityIsDown(t *testing.T) {
 	var (
-		healthy = failing{}
-		down    = failing{err: driver.ErrUnsent}
-		hung    = failing{err: driver.ErrUnavailable, delay: driver.TripLimit}
-		noPool  = failing{err: driver.ErrInconclusive, delay: driver.TripLimit}
-		slow    = failing{delay: time.Second}
-		empty   = failing{err: ErrForgot}
-		waiting = failing{err: &driver.QuarantineError{RetryAfter: time.Minute}}
+		healthy = failingNode{}
+		down    = failingNode{err: driver.ErrUnsent}
+		hung    = failingNode{err: driver.ErrUnavailable, delay: driver.TripLimit}
+		noPool  = failingNode{err: driver.ErrInconclusive, delay: driver.TripLimit}
+		slow    = failingNode{delay: time.Second}
+		empty   = failingNode{err: ErrForgot}
+		waiting = failingNode{err: &driver.QuarantineError{RetryAfter: time.Minute}}
 	)
 	for name, c := range map[string]struct {
-		nodes        [3]failing
-		first, later bool // whether the first call reports an outage, and one after the nodes' verdict
+		nodes        [3]failingNode
+		first, later bool // whether the first call reports an outage, and one after the nodes' calls have ended
 	}{
-		"two down":                {[3]failing{down, down, healthy}, true, true},
-		"two hung":                {[3]failing{hung, hung, healthy}, false, true},
-		"two without connections": {[3]failing{noPool, noPool, healthy}, false, false},
-		"two slow":                {[3]failing{slow, slow, healthy}, false, false},
-		"down and no connection":  {[3]failing{down, noPool, healthy}, false, false},
-		"down and empty":          {[3]failing{down, empty, empty}, false, false},
-		"two down, one waiting":   {[3]failing{down, down, waiting}, true, true},
+		"two down":                {[3]failingNode{down, down, healthy}, true, true},
+		"two hung":                {[3]failingNode{hung, hung, healthy}, false, true},
+		"two without connections": {[3]failingNode{noPool, noPool, healthy}, false, false},
+		"two slow":                {[3]failingNode{slow, slow, healthy}, false, false},
+		"down and no connection":  {[3]failingNode{down, noPool, healthy}, false, false},
+		"down and empty":          {[3]failingNode{down, empty, empty}, false, false},
+		"two down, one waiting":   {[3]failingNode{down, down, waiting}, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -55,7 +55,7 @@ func TestAcquire_OutageOnlyIfMajorityIsDown(t *testing.T) {
 					f.Node = nodes[i]
 					nodes[i] = f
 				}
-				r := enrolled(t, nodes)
+				r := newEnrolled(t, nodes)
 
 				for i, want := range []bool{c.first, c.later} {
 					_, err := r.Acquire(t.Context(), hold(fmt.Sprint(i)))
@@ -72,10 +72,10 @@ func TestAcquire_OutageOnlyIfMajorityIsDown(t *testing.T) {
 func TestAcquire_MisconfiguredMajorityIsNoOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := newNodes(3)
-		nodes[0] = failing{Node: nodes[0], err: driver.ErrInvalidOption}
-		nodes[1] = failing{Node: nodes[1], err: driver.ErrInvalidOption}
+		nodes[0] = failingNode{Node: nodes[0], err: driver.ErrInvalidOption}
+		nodes[1] = failingNode{Node: nodes[1], err: driver.ErrInvalidOption}
 
-		if err := attempt(enrolled(t, nodes)); !errors.Is(err, driver.ErrInvalidOption) || errors.Is(err, driver.ErrUnavailable) {
+		if err := attempt(newEnrolled(t, nodes)); !errors.Is(err, driver.ErrInvalidOption) || errors.Is(err, driver.ErrUnavailable) {
 			t.Errorf("got %v", err)
 		}
 		time.Sleep(time.Second)
@@ -83,7 +83,7 @@ func TestAcquire_MisconfiguredMajorityIsNoOutage(t *testing.T) {
 }
 
 func TestHungNode_BoundsCallsInFlight(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		early := hold("k")
 		mustAcquire(t, r, &early)
 		nodes[0].stop()
@@ -126,18 +126,18 @@ func TestHungNode_BoundsCallsInFlight(t *testing.T) {
 	})
 }
 
-// far is a node with a fixed round-trip time.
-type far struct {
+// distantNode is a node with a fixed round-trip time.
+type distantNode struct {
 	Node
 	rtt time.Duration
 }
 
-func (f far) Recall(ctx context.Context) (Memory, error) {
+func (f distantNode) Recall(ctx context.Context) (Memory, error) {
 	time.Sleep(f.rtt)
 	return f.Node.Recall(ctx)
 }
 
-func (f far) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (f distantNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	time.Sleep(f.rtt)
 	return f.Node.Acquire(ctx, h)
 }
@@ -146,13 +146,13 @@ func TestTimeout_AdaptsUnlessSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := newNodes(3)
 		for i, n := range nodes {
-			nodes[i] = far{n, 400 * time.Millisecond}
+			nodes[i] = distantNode{n, 400 * time.Millisecond}
 		}
 
-		if _, err := enrolled(t, nodes).Acquire(t.Context(), hold("default")); err != nil {
+		if _, err := newEnrolled(t, nodes).Acquire(t.Context(), hold("default")); err != nil {
 			t.Errorf("by default: %v", err)
 		}
-		fixed := enrolled(t, nodes, WithNodeTimeout(DefaultNodeTimeout))
+		fixed := newEnrolled(t, nodes, WithNodeTimeout(DefaultNodeTimeout))
 		if _, err := fixed.Acquire(t.Context(), hold("fixed")); !errors.Is(err, driver.ErrInconclusive) {
 			t.Errorf("with WithNodeTimeout: %v", err)
 		}
@@ -164,8 +164,8 @@ func TestTimeout_AdaptsUnlessSet(t *testing.T) {
 func TestFarNode_IsNotSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fakes, nodes := newNodes(3)
-		nodes[0] = far{nodes[0], 300 * time.Millisecond}
-		r := enrolled(t, nodes)
+		nodes[0] = distantNode{nodes[0], 300 * time.Millisecond}
+		r := newEnrolled(t, nodes)
 
 		for i := range 300 {
 			if _, err := r.Acquire(t.Context(), hold(fmt.Sprint(i))); err != nil {

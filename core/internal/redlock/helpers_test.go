@@ -14,18 +14,18 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// distance is the longest time that a call takes to reach a node.
-const distance = 2 * time.Millisecond // of nodes, at most
+// maxLatency is the longest time that a call takes to reach a node.
+const maxLatency = 2 * time.Millisecond
 
-// bubble runs test on a fake clock, with five enrolled nodes.
-func bubble(t *testing.T, test func(t *testing.T, r *RedLock, nodes []*node)) {
+// onFakeClock runs test on a fake clock, with five enrolled nodes.
+func onFakeClock(t *testing.T, test func(t *testing.T, r *RedLock, nodes []*node)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		nodes, as := newNodes(5)
+		nodes, backends := newNodes(5)
 		for _, n := range nodes {
-			n.latency = distance
+			n.latency = maxLatency
 		}
-		r := New(as)
+		r := New(backends)
 		if err := r.Check(); err != nil {
 			t.Fatal(err)
 		}
@@ -59,7 +59,7 @@ func mustAcquire(t *testing.T, r *RedLock, h *driver.Hold) {
 		t.Fatal(err)
 	}
 	h.Fence = grant.Fence
-	time.Sleep(2 * distance) // for the nodes that were not waited for
+	time.Sleep(2 * maxLatency) // for the nodes that were not waited for
 }
 
 // attempt requests "k" as the engine does: after ErrUnavailable it releases what it may have got.
@@ -79,8 +79,8 @@ func mustRefuse(t *testing.T, r *RedLock) {
 	}
 }
 
-// enrolled returns a RedLock whose nodes have been probed.
-func enrolled(t *testing.T, nodes []Node, opts ...Option) *RedLock {
+// newEnrolled returns a RedLock whose nodes have been probed.
+func newEnrolled(t *testing.T, nodes []Node, opts ...Option) *RedLock {
 	t.Helper()
 	r := New(nodes, opts...)
 	if err := r.Check(); err != nil {

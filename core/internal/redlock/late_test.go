@@ -12,8 +12,8 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// flaky is a node behind a bad connection.
-type flaky struct {
+// flakyNode is a node behind a bad connection.
+type flakyNode struct {
 	*node
 	cut  atomic.Bool // nothing comes through
 	once bool        // after one more Acquire no other is sent
@@ -22,7 +22,7 @@ type flaky struct {
 	held atomic.Pointer[driver.Hold] // that one
 }
 
-func (d *flaky) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+func (d *flakyNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
 	if d.late.Swap(false) {
 		d.held.Store(&h)
 		time.Sleep(driver.TripLimit)
@@ -35,7 +35,7 @@ func (d *flaky) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error
 	return d.node.Acquire(ctx, h)
 }
 
-func (d *flaky) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+func (d *flakyNode) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	if d.cut.Load() {
 		time.Sleep(driver.TripLimit)
 		return false, driver.ErrUnavailable
@@ -48,12 +48,12 @@ func (d *flaky) Release(ctx context.Context, h driver.Hold, after driver.After) 
 }
 
 // withFlakyNode runs test with three nodes, of which the first is flaky.
-func withFlakyNode(t *testing.T, test func(t *testing.T, r *RedLock, first *flaky)) {
+func withFlakyNode(t *testing.T, test func(t *testing.T, r *RedLock, first *flakyNode)) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, as := newNodes(3)
-		first := &flaky{node: nodes[0]}
-		as[0] = first
-		r := enrolled(t, as)
+		nodes, backends := newNodes(3)
+		first := &flakyNode{node: nodes[0]}
+		backends[0] = first
+		r := newEnrolled(t, backends)
 		test(t, r, first)
 		time.Sleep(6 * time.Second)
 		if have := holders(t, nodes); len(have) > 0 {
@@ -66,7 +66,7 @@ func withFlakyNode(t *testing.T, test func(t *testing.T, r *RedLock, first *flak
 func TestRetry_ReleaseReachesRecoveredNode(t *testing.T) {
 	for name, closes := range map[string]bool{"alone": false, "beside an engine that has closed": true} {
 		t.Run(name, func(t *testing.T) {
-			withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
+			withFlakyNode(t, func(t *testing.T, r *RedLock, first *flakyNode) {
 				if closes {
 					_ = r.Close()
 				}
@@ -84,7 +84,7 @@ func TestRetry_ReleaseReachesRecoveredNode(t *testing.T) {
 }
 
 func TestRetry_SendsRestOfCooldown(t *testing.T) {
-	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flakyNode) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		first.cut.Store(true)
@@ -102,7 +102,7 @@ func TestRetry_SendsRestOfCooldown(t *testing.T) {
 
 // Otherwise one more loss of data would let the work run again.
 func TestRetry_CompletionWaitsForLongOutage(t *testing.T) {
-	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flakyNode) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		first.cut.Store(true)
@@ -120,7 +120,7 @@ func TestRetry_CompletionWaitsForLongOutage(t *testing.T) {
 
 // The repair of a node times out, and reaches it after the release.
 func TestRetry_RemovesLateRepair(t *testing.T) {
-	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flakyNode) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		_ = first.memory().ForceRelease(t.Context(), h.Key) // as by eviction
@@ -138,7 +138,7 @@ func TestRetry_RemovesLateRepair(t *testing.T) {
 // The engine repeats a release until it succeeds. A node that recovers must not have to wait for a
 // long backoff.
 func TestRetry_NewReleaseResetsBackoff(t *testing.T) {
-	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flakyNode) {
 		h := hold("k")
 		h.TTL = time.Minute
 		mustAcquire(t, r, &h)
@@ -154,7 +154,7 @@ func TestRetry_NewReleaseResetsBackoff(t *testing.T) {
 
 // An earlier vote took the node, and the last one did not reach it.
 func TestRollBack_IncludesEarlierVotes(t *testing.T) {
-	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flaky) {
+	withFlakyNode(t, func(t *testing.T, r *RedLock, first *flakyNode) {
 		for i, m := range r.nodes[1:] { // the two others have gone to one each
 			rival := hold("k")
 			rival.Owner, rival.TTL = strconv.Itoa(i)+rival.Owner[1:], time.Second

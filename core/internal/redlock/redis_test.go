@@ -21,10 +21,10 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// patient returns a RedLock with a long node timeout, for servers that share a busy machine.
-func patient(t *testing.T, servers []*redistest.Server, opts ...Option) *RedLock {
+// newOnServers returns a RedLock with a long node timeout, for servers that share a busy machine.
+func newOnServers(t *testing.T, servers []*redistest.Server, opts ...Option) *RedLock {
 	t.Helper()
-	return enrolled(t, Redis(clients(servers)), append([]Option{WithNodeTimeout(time.Second)}, opts...)...)
+	return newEnrolled(t, Redis(clients(servers)), append([]Option{WithNodeTimeout(time.Second)}, opts...)...)
 }
 
 // eventually polls until ok returns nil.
@@ -57,7 +57,7 @@ func TestRedis_DeadNodesReportCause(t *testing.T) {
 	for _, s := range dead {
 		s.Kill()
 	}
-	_, err := patient(t, dead).Acquire(t.Context(), hold("k"))
+	_, err := newOnServers(t, dead).Acquire(t.Context(), hold("k"))
 	var refused *net.OpError
 	if !errors.Is(err, driver.ErrUnavailable) || !errors.As(err, &refused) || strings.Contains(err.Error(), "lost its data") {
 		t.Error(err)
@@ -80,7 +80,7 @@ func TestRedis_RollingDataLoss(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			servers := redistest.StartN(t, 3)
-			r, rival := patient(t, servers), patient(t, servers)
+			r, rival := newOnServers(t, servers), newOnServers(t, servers)
 			h := hold("k")
 			grant, err := r.Acquire(t.Context(), h)
 			if err != nil {
@@ -129,7 +129,7 @@ func TestRedis_RollingDataLoss(t *testing.T) {
 func TestRedis_PromotedReplicaCountsAsDataLoss(t *testing.T) {
 	set, others := redistest.StartSentinel(t, 1, 3), redistest.StartN(t, 2)
 	nodes := Redis(append(clients(others), set.Client()))
-	enrolled(t, nodes, WithNodeTimeout(time.Second))
+	newEnrolled(t, nodes, WithNodeTimeout(time.Second))
 	last := nodes[2]
 	if seen, err := last.Recall(t.Context()); err != nil || !seen.Enrolled {
 		t.Fatalf("%+v, %v", seen, err)
@@ -146,8 +146,8 @@ func TestRedis_PromotedReplicaCountsAsDataLoss(t *testing.T) {
 	})
 }
 
-// pair is a node that consists of two servers, one of which is the master, plus two more nodes.
-type pair struct {
+// replicatedNode is a node that consists of two servers, one of which is the master, plus two more nodes.
+type replicatedNode struct {
 	*testing.T
 	one, two *redistest.Server
 	others   []*redistest.Server
@@ -155,9 +155,9 @@ type pair struct {
 	maxTTL   time.Duration
 }
 
-func newPair(t *testing.T, maxTTL time.Duration) *pair {
+func newReplicatedNode(t *testing.T, maxTTL time.Duration) *replicatedNode {
 	servers := redistest.StartN(t, 4)
-	p := &pair{T: t, one: servers[0], two: servers[1], others: servers[2:], maxTTL: maxTTL}
+	p := &replicatedNode{T: t, one: servers[0], two: servers[1], others: servers[2:], maxTTL: maxTTL}
 	for _, s := range servers[:2] {
 		s.Client().ConfigSet(t.Context(), "repl-diskless-sync-delay", "0")
 	}
@@ -165,7 +165,7 @@ func newPair(t *testing.T, maxTTL time.Duration) *pair {
 	return p
 }
 
-func (p *pair) follow(s, whom *redistest.Server) {
+func (p *replicatedNode) follow(s, whom *redistest.Server) {
 	rdb := s.Client()
 	rdb.Do(p.Context(), "REPLICAOF", "127.0.0.1", strconv.Itoa(whom.Port()))
 	eventually(p.T, func() error {
@@ -177,34 +177,34 @@ func (p *pair) follow(s, whom *redistest.Server) {
 }
 
 // cutOff stops the replication to s.
-func (p *pair) cutOff(s *redistest.Server) {
+func (p *replicatedNode) cutOff(s *redistest.Server) {
 	s.Client().Do(p.Context(), "REPLICAOF", "127.0.0.1", silentMaster(p.T))
 }
 
-func (p *pair) promote(s *redistest.Server) { // as Sentinel does
+func (p *replicatedNode) promote(s *redistest.Server) { // as Sentinel does
 	s.Client().Do(p.Context(), "REPLICAOF", "NO", "ONE")
 	if old := p.master.Swap(s); old != nil {
 		old.Client().ClientKillByFilter(p.Context(), "TYPE", "normal", "SKIPME", "yes")
 	}
 }
 
-func (p *pair) redlock() *RedLock {
+func (p *replicatedNode) redlock() *RedLock {
 	set := p.one.NewClient(func(o *redis.Options) {
 		o.Dialer = func(context.Context, string, string) (net.Conn, error) {
 			return net.Dial("tcp", p.master.Load().Addr())
 		}
 	})
-	return enrolled(p.T, Redis(append([]redis.UniversalClient{set}, clients(p.others)...)), WithNodeTimeout(time.Second), WithMaxTTL(p.maxTTL))
+	return newEnrolled(p.T, Redis(append([]redis.UniversalClient{set}, clients(p.others)...)), WithNodeTimeout(time.Second), WithMaxTTL(p.maxTTL))
 }
 
-func (p *pair) hold(key string) driver.Hold {
+func (p *replicatedNode) hold(key string) driver.Hold {
 	h := hold(key)
 	h.TTL = min(h.TTL, p.maxTTL)
 	return h
 }
 
 // grants waits until the pair's quarantine is over for each of them.
-func (p *pair) grants(rs ...*RedLock) {
+func (p *replicatedNode) grants(rs ...*RedLock) {
 	h := p.hold("other")
 	eventually(p.T, func() error {
 		for _, r := range rs {
@@ -219,9 +219,9 @@ func (p *pair) grants(rs ...*RedLock) {
 
 // The pair loses a lock that is held at it and at one other node.
 func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
-	for name, loseData := range map[string]func(p *pair, first, second *RedLock, hold func()){
+	for name, loseData := range map[string]func(p *replicatedNode, first, second *RedLock, hold func()){
 		// It has the new master's marker by following it.
-		"its former master, promoted again": func(p *pair, first, second *RedLock, hold func()) {
+		"its former master, promoted again": func(p *replicatedNode, first, second *RedLock, hold func()) {
 			p.follow(p.two, p.one)
 			p.promote(p.two)
 			p.follow(p.one, p.two)
@@ -231,7 +231,7 @@ func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
 			p.promote(p.one)
 		},
 		// It has its own marker still.
-		"its former master, which never reached the new one": func(p *pair, first, _ *RedLock, hold func()) {
+		"its former master, which never reached the new one": func(p *replicatedNode, first, _ *RedLock, hold func()) {
 			p.follow(p.two, p.one)
 			p.promote(p.two)
 			p.cutOff(p.one)
@@ -240,7 +240,7 @@ func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
 			p.promote(p.one)
 		},
 		// Its new replica clears master_replid2, the trace of its promotion.
-		"its former master, with a replica": func(p *pair, first, second *RedLock, hold func()) {
+		"its former master, with a replica": func(p *replicatedNode, first, second *RedLock, hold func()) {
 			p.one.Client().ConfigSet(p.Context(), "repl-backlog-ttl", "1")
 			p.follow(p.two, p.one)
 			p.promote(p.two)
@@ -256,7 +256,7 @@ func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
 			p.promote(p.one)
 			p.follow(p.two, p.one)
 		},
-		"a replica that may not write at first": func(p *pair, _, second *RedLock, hold func()) {
+		"a replica that may not write at first": func(p *replicatedNode, _, second *RedLock, hold func()) {
 			p.follow(p.two, p.one)
 			p.grants(second)
 			eventually(p.T, func() error { // the marker, too
@@ -275,7 +275,7 @@ func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			p := newPair(t, 2*time.Second)
+			p := newReplicatedNode(t, 2*time.Second)
 			first, second := p.redlock(), p.redlock()
 			loseData(p, first, second, func() {
 				h := p.hold("k")
@@ -291,7 +291,7 @@ func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
 
 func TestRedis_ScriptFlushIsNoDataLoss(t *testing.T) {
 	servers := redistest.StartN(t, 3)
-	r := patient(t, servers)
+	r := newOnServers(t, servers)
 	time.Sleep(time.Second) // so that the next call is not within minProbeInterval
 	for _, s := range servers {
 		s.Client().ScriptFlush(t.Context())
@@ -370,7 +370,7 @@ func TestRedis_DocumentedACL(t *testing.T) {
 
 func TestRedis_LeavesKeyThatIsNoLock(t *testing.T) {
 	servers := redistest.StartN(t, 3)
-	r := patient(t, servers)
+	r := newOnServers(t, servers)
 	for _, s := range servers[:2] {
 		s.Client().RPush(t.Context(), "k", "a list")
 	}
@@ -398,7 +398,7 @@ func TestRedis_LeavesKeyThatIsNoLock(t *testing.T) {
 // A node that loses its data between the grant and the check does not count as holding the lock.
 func TestRedis_DataLossDuringQuarantineCheck(t *testing.T) {
 	server := redistest.Start(t)
-	forgets := &forgetful{server: server.Client()}
+	forgets := &flushBeforeEval{server: server.Client()}
 	rdb := server.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
 	rdb.AddHook(forgets)
 	node := Redis([]redis.UniversalClient{rdb})[0]
@@ -419,17 +419,17 @@ func TestRedis_DataLossDuringQuarantineCheck(t *testing.T) {
 	}
 }
 
-// forgetful is a hook that flushes the server before each EVAL.
-type forgetful struct {
+// flushBeforeEval is a hook that flushes the server before each EVAL.
+type flushBeforeEval struct {
 	server *redis.Client
 	now    bool
 }
 
-func (f *forgetful) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (f *forgetful) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+func (f *flushBeforeEval) DialHook(next redis.DialHook) redis.DialHook { return next }
+func (f *flushBeforeEval) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return next
 }
-func (f *forgetful) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+func (f *flushBeforeEval) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		if f.now && cmd.Name() == "eval" {
 			f.server.FlushAll(ctx)
@@ -446,13 +446,15 @@ func TestRedis_ReadersGetDistinctFences(t *testing.T) {
 	var nameless []redis.UniversalClient
 	for i, s := range servers {
 		s.Client().Set(t.Context(), "latchkit~fence", ahead, 0)
-		rotated = append(rotated, patient(t, slices.Concat(servers[i:], servers[:i])))
+		rotated = append(rotated, newOnServers(t, slices.Concat(servers[i:], servers[:i])))
 		rdb := redis.NewClient(&redis.Options{Dialer: func(context.Context, string, string) (net.Conn, error) { return net.Dial("tcp", s.Addr()) }})
 		t.Cleanup(func() { rdb.Close() })
 		nameless = append(nameless, rdb)
 	}
 	t.Run("nodes in any order", func(t *testing.T) { readAtOnce(t, ahead, rotated...) })
-	t.Run("nodes of one name", func(t *testing.T) { readAtOnce(t, ahead, enrolled(t, Redis(nameless), WithNodeTimeout(time.Second))) })
+	t.Run("nodes of one name", func(t *testing.T) {
+		readAtOnce(t, ahead, newEnrolled(t, Redis(nameless), WithNodeTimeout(time.Second)))
+	})
 }
 
 // readAtOnce starts concurrent readers, each of which must get its own token above ahead.

@@ -31,13 +31,13 @@ func TestCheck_InvalidConfiguration(t *testing.T) {
 	}
 	long := hold("k")
 	long.TTL = 2 * time.Minute
-	if _, err := enrolled(t, five).Acquire(t.Context(), long); !errors.Is(err, driver.ErrInvalidOption) {
+	if _, err := newEnrolled(t, five).Acquire(t.Context(), long); !errors.Is(err, driver.ErrInvalidOption) {
 		t.Errorf("a TTL of 2 min: %v", err)
 	}
 }
 
 func TestSubscribe_Cancel(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		var events atomic.Int64
 		cancel := r.Subscribe(func(any) { events.Add(1) })
 		<-r.startProbe(0).done
@@ -56,7 +56,7 @@ func TestSubscribe_Cancel(t *testing.T) {
 }
 
 func TestSubscribe_BlockedSubscriberDelaysNoProbe(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		unblock := make(chan struct{})
 		defer close(unblock)
 		r.Subscribe(func(any) { <-unblock })

@@ -44,7 +44,8 @@ func (r *RedLock) Release(ctx context.Context, h driver.Hold, after driver.After
 		// A node without the hold must still store a completion. And after a lost reply, the
 		// Acquire may reach it later than this release.
 		lackedHold := released && nodeErr != nil && !errors.Is(nodeErr, driver.ErrResultDropped)
-		return isUnavailable(nodeErr) || lackedHold && (completes || r.lostReplyRecently())
+		mustRepeat := lackedHold && (completes || r.lostReplyRecently())
+		return isUnavailable(nodeErr) || mustRepeat
 	}
 	retry := after
 	retry.Late = after.Late || released && completes

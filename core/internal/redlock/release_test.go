@@ -12,7 +12,7 @@ import (
 
 // That includes the nodes that never had the hold.
 func TestRelease_CompletionReachesAllNodes(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		nodes[3].loseData() // it is not enrolled yet
 		nodes[4].stop()
 		h := hold("k")
@@ -46,8 +46,8 @@ func (d dropsResults) Release(ctx context.Context, h driver.Hold, after driver.A
 }
 
 func TestRelease_DroppedResult(t *testing.T) {
-	bubble(t, func(t *testing.T, _ *RedLock, nodes []*node) {
-		r, h := enrolled(t, []Node{dropsResults{nodes[0]}, dropsResults{nodes[1]}, nodes[2]}), hold("k")
+	onFakeClock(t, func(t *testing.T, _ *RedLock, nodes []*node) {
+		r, h := newEnrolled(t, []Node{dropsResults{nodes[0]}, dropsResults{nodes[1]}, nodes[2]}), hold("k")
 		mustAcquire(t, r, &h)
 
 		_, err := r.Release(t.Context(), h, driver.After{Keep: time.Minute, Result: []byte("result")})

@@ -12,7 +12,7 @@ import (
 
 // Three nodes lose a lock while the two that still have it hang.
 func TestQuarantine_LastsMaxTTL(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		h := hold("k")
 		mustAcquire(t, r, &h)
 		for _, n := range nodes[:3] {
@@ -21,9 +21,9 @@ func TestQuarantine_LastsMaxTTL(t *testing.T) {
 		nodes[3].stop()
 		nodes[4].stop()
 		var err error
-		began := time.Now()
+		start := time.Now()
 		var quarantine *driver.QuarantineError
-		for !errors.As(err, &quarantine) && time.Since(began) < 10*time.Second {
+		for !errors.As(err, &quarantine) && time.Since(start) < 10*time.Second {
 			if err = attempt(r); !errors.Is(err, driver.ErrUnavailable) {
 				t.Errorf("got %v", err)
 			}
@@ -32,7 +32,7 @@ func TestQuarantine_LastsMaxTTL(t *testing.T) {
 		if quarantine == nil {
 			t.Fatal("there is none")
 		}
-		if ends := time.Since(began) + quarantine.RetryAfter; ends < DefaultMaxTTL || ends > DefaultMaxTTL+10*time.Second {
+		if ends := time.Since(start) + quarantine.RetryAfter; ends < DefaultMaxTTL || ends > DefaultMaxTTL+10*time.Second {
 			t.Errorf("it ends after %v", ends)
 		}
 		time.Sleep(quarantine.RetryAfter)
@@ -45,15 +45,15 @@ func TestQuarantine_LastsMaxTTL(t *testing.T) {
 
 func TestQuarantine_SkippedAtFirstStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, as := newNodes(5)
+		nodes, backends := newNodes(5)
 		for _, n := range nodes {
-			n.latency = distance
+			n.latency = maxLatency
 		}
 		processes := make(chan error, 10)
 		for range cap(processes) {
 			go func() {
-				time.Sleep(rand.N(4 * distance))
-				r := New(as)
+				time.Sleep(rand.N(4 * maxLatency))
+				r := New(backends)
 				processes <- errors.Join(r.Check(), r.Close())
 			}()
 		}
@@ -62,11 +62,11 @@ func TestQuarantine_SkippedAtFirstStart(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		unchecked, h := New(as), hold("k")
+		unchecked, h := New(backends), hold("k")
 		mustAcquire(t, unchecked, &h)
 
-		_, as = newNodes(5)
-		strict := New(as, WithStrictRestart())
+		_, backends = newNodes(5)
+		strict := New(backends, WithStrictRestart())
 		if err := strict.Check(); err != nil {
 			t.Error(err)
 		}

@@ -13,9 +13,9 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// witness records who holds the key until when, and fails the test on an overlap or a token out of
+// holderChecker records who holds the key until when, and fails the test on an overlap or a token out of
 // order.
-type witness struct {
+type holderChecker struct {
 	*testing.T
 	mu    sync.Mutex
 	until time.Time
@@ -24,7 +24,7 @@ type witness struct {
 	held  int
 }
 
-func (w *witness) holds(who string, until time.Time, fence int64) {
+func (w *holderChecker) holds(who string, until time.Time, fence int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.who != "" && w.who != who && time.Now().Before(w.until) {
@@ -37,7 +37,7 @@ func (w *witness) holds(who string, until time.Time, fence int64) {
 	w.held++
 }
 
-func (w *witness) ends(who string) {
+func (w *holderChecker) ends(who string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.who == who {
@@ -45,9 +45,9 @@ func (w *witness) ends(who string) {
 	}
 }
 
-// client is a process that repeatedly acquires the key, renews it for a while, and sometimes dies
+// runClient is a process that repeatedly acquires the key, renews it for a while, and sometimes dies
 // with it.
-func client(w *witness, r *RedLock, random *rand.Rand, end time.Time) {
+func runClient(w *holderChecker, r *RedLock, random *rand.Rand, end time.Time) {
 	for time.Now().Before(end) {
 		h := hold("k")
 		h.TTL = 5 * time.Second
@@ -92,7 +92,7 @@ func TestStorm(t *testing.T) {
 
 func storm(t *testing.T, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	nodes, as := newNodes(3 + 2*random.IntN(2))
+	nodes, backends := newNodes(3 + 2*random.IntN(2))
 	for _, n := range nodes {
 		n.clock = time.Duration(random.IntN(40)-20) * time.Millisecond
 	}
@@ -100,17 +100,17 @@ func storm(t *testing.T, seed uint64) {
 	if !loses {
 		nodes[0].clock = time.Hour // beyond every quarantine: a node that loses its tokens may then grant smaller ones
 	}
-	w := &witness{T: t}
+	w := &holderChecker{T: t}
 	end := time.Now().Add(10 * time.Minute)
 	var clients sync.WaitGroup
 	for i := range uint64(4) {
-		r := New(as, WithMaxTTL(6*time.Second))
+		r := New(backends, WithMaxTTL(6*time.Second))
 		if i < 2 {
 			if err := r.Check(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		clients.Go(func() { client(w, r, rand.New(rand.NewPCG(seed, i+1)), end); _ = r.Close() })
+		clients.Go(func() { runClient(w, r, rand.New(rand.NewPCG(seed, i+1)), end); _ = r.Close() })
 	}
 	time.Sleep(time.Second)
 	for time.Now().Before(end) {

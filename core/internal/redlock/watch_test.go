@@ -11,7 +11,7 @@ import (
 
 // Otherwise waiters would wake each other for ever, because each rollback is announced.
 func TestWatch_HungNodesDoNotCountAsFree(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		h := hold("k")
 		var calls atomic.Int64
 		defer r.Watch(h.Key, func(string) { calls.Add(1) })()
@@ -22,7 +22,7 @@ func TestWatch_HungNodesDoNotCountAsFree(t *testing.T) {
 		time.Sleep(2 * driver.TripLimit) // until the calls to the others have timed out
 		calls.Store(0)
 		_ = nodes[0].memory().ForceRelease(t.Context(), h.Key)
-		time.Sleep(distance)
+		time.Sleep(maxLatency)
 		if n := calls.Load(); n > 0 {
 			t.Errorf("one node of five is free, but waiters were woken %d times", n)
 		}
@@ -34,7 +34,7 @@ func TestWatch_HungNodesDoNotCountAsFree(t *testing.T) {
 // A rollback at a quarantined node frees nothing. Otherwise waiters would wake each other for the
 // whole quarantine.
 func TestWatch_QuarantinedNodesDoNotCountAsFree(t *testing.T) {
-	bubble(t, func(t *testing.T, r *RedLock, nodes []*node) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		for _, n := range nodes[:3] {
 			n.loseData()
 		}
