@@ -39,7 +39,7 @@ func (b *broadcast) noMajorityError() error {
 		if reply.err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", b.nodes[i].Name(), reply.err))
 		}
-		if isUnavailable(reply.err) && b.nodes[i].isDown() {
+		if n := b.nodes[i]; isUnavailable(reply.err) && (n.isDown() || n.failsProbe(b.nodeTimeout)) {
 			down++
 		}
 	}

@@ -91,6 +91,34 @@ func (h *health) coldCallTime() time.Duration {
 	return time.Duration(max(roundTrips*h.roundTrip.Load(), 2*h.setupTime.Load()))
 }
 
+// prober is a Node that can check its server on a fresh connection, outside the client's pool.
+type prober interface {
+	StartProbe()
+	// FailsProbe reports whether that connection has failed, or has been silent for timeout.
+	FailsProbe(timeout time.Duration) bool
+}
+
+// recordMissedVote records that a vote has timed out on the node, and starts to find out why.
+func (n *nodeState) recordMissedVote() {
+	n.missedVote.Store(true)
+	if p, ok := n.Node.(prober); ok {
+		p.StartProbe()
+	}
+}
+
+// failsProbe reports whether the node has missed a vote, and a fresh connection gets no reply in
+// the time that its earlier round trips allow. That is evidence of an outage long before a call to
+// the node ends. A short WithNodeTimeout does not lower the bar.
+func (n *nodeState) failsProbe(nodeTimeout time.Duration) bool {
+	distanceIsKnown := n.roundTrip.Load() > 0
+	if !n.missedVote.Load() || !distanceIsKnown {
+		return false
+	}
+
+	p, ok := n.Node.(prober)
+	return ok && p.FailsProbe(max(DefaultNodeTimeout, nodeTimeout, n.coldCallTime()))
+}
+
 const (
 	// maxFixedTimeout caps WithNodeTimeout, so that an Acquire has time for a second round trip.
 	maxFixedTimeout = driver.TripLimit / 2
@@ -114,7 +142,20 @@ func (r *RedLock) timeout() time.Duration {
 
 // timeoutFor returns the timeout of a broadcast about h that must end by deadline.
 func (r *RedLock) timeoutFor(h driver.Hold, deadline time.Time) time.Duration {
-	return min(r.timeout(), h.TTL/4, time.Until(deadline))
+	timeout := r.timeout()
+
+	failing := 0
+	for _, n := range r.nodes {
+		if n.failsProbe(r.nodeTimeout) {
+			failing++
+		}
+	}
+	if r.preventsMajority(failing) {
+		// The call is almost certain to fail, and a fallback needs several failures to engage. The
+		// first reply from those nodes, even a late one, restores the full timeout.
+		timeout /= 5
+	}
+	return min(timeout, h.TTL/4, time.Until(deadline))
 }
 
 // callDeadline returns the deadline of a call that begins now.

@@ -58,6 +58,8 @@ type redisNode struct {
 	healthy atomic.Pointer[marker] // the last one that was enrolled and out of quarantine
 }
 
+var _ prober = (*redisNode)(nil)
+
 // marker is the value of markerKey on an enrolled node.
 type marker struct {
 	value       string

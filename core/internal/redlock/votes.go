@@ -43,7 +43,7 @@ func (v *votes) collect() {
 
 		for i, n := range v.nodes {
 			if !v.received[i] {
-				n.missedVote.Store(true)
+				n.recordMissedVote()
 			}
 		}
 		return
