@@ -22,7 +22,7 @@ func (b *Backend) acquireRemote(ctx context.Context, n *node, h driver.Hold) (dr
 		return driver.Grant{}, err
 	}
 
-	grant, err := b.remote.Acquire(ctx, h)
+	grant, err := b.callAcquire(ctx, h)
 	if errors.Is(err, driver.ErrUnavailable) {
 		err = n.recordFailure(sent, h, err)
 	}

@@ -27,12 +27,13 @@ type node struct {
 	lastFailure    error  // nil if the last sample was a success
 	lastOwner      string // whose call the last sample was
 	probing        bool   // tryRecover is scheduled or running
-	resyncing      bool   // new calls wait until the node knows this process's holds
 	probePrefix    string // the key prefix in use, because an ACL may allow no other
 	takenElsewhere int    // leases that the last resync found taken
 	localGrants    int    // since the last log line
 	lastLog        time.Time
 	drainWatchers  map[*func(turn string)]struct{}
+	resync         *resyncRun    // from a successful probe until the breaker closes or opens again
+	awaitedProbe   chan struct{} // if not nil, calls wait until it is closed: see resumeLocked
 
 	// gobreaker calls ReadyToTrip under its own mutex and ours. These fields let the user's
 	// function run outside of both: see recordFailure.
@@ -43,8 +44,18 @@ type node struct {
 // breakerState returns the state of the node's breaker.
 func (n *node) breakerState() gobreaker.State { return gobreaker.State(n.state.Load()) }
 
-// breakerOpen reports whether the node's keys are served locally. That includes the half-open state.
+// breakerOpen reports whether the breaker is open or half-open.
 func (n *node) breakerOpen() bool { return n.breakerState() != gobreaker.StateClosed }
+
+// servesLocallyLocked reports whether the node's keys are locked in memory. That ends when a resync
+// begins, because the resync would miss a later local grant. It resumes only if the resync fails.
+func (n *node) servesLocallyLocked() bool { return n.breakerOpen() && !n.isResyncingLocked() }
+
+func (n *node) servesLocally() bool {
+	n.backend.mu.Lock()
+	defer n.backend.mu.Unlock()
+	return n.servesLocallyLocked()
+}
 
 // nodeLocked returns the named node, which it creates on first use.
 func (b *Backend) nodeLocked(name string) *node {
@@ -71,28 +82,44 @@ func (b *Backend) nodeLocked(name string) *node {
 func (b *Backend) lockNode(key driver.Key) *node {
 	name := b.Node(key)
 	b.mu.Lock()
-	b.closed = false
 	n := b.nodeLocked(name)
 	n.probePrefix = key.Prefix
-
-	// Probing stops when the last engine is closed. The node may have recovered since, so calls
-	// wait for a new probe instead of being served locally.
-	if n.breakerOpen() && !n.probing {
-		n.resyncing = true
-		n.scheduleProbeLocked(0)
-	}
 	return n
 }
 
-// lockSyncedNode is like lockNode, but waits while the node is resyncing.
-func (b *Backend) lockSyncedNode(key driver.Key) *node {
+// resumeLocked records that the backend is in use. Probing stops when the last engine is closed.
+// The node may have recovered since, so calls wait for a new probe instead of being served locally.
+func (n *node) resumeLocked() {
+	n.backend.closed = false
+	if n.breakerOpen() && !n.probing {
+		n.awaitedProbe = make(chan struct{})
+		n.scheduleProbeLocked(0)
+	}
+}
+
+// lockSyncedNode is like lockNode, but first waits until a recovering node knows this process's
+// holds of key. If that takes longer than timeout it returns nil, and b.mu is not locked.
+func (b *Backend) lockSyncedNode(key driver.Key, timeout time.Duration) *node {
+	n := b.lockNode(key)
+	n.resumeLocked()
+
+	var expired <-chan time.Time
 	for {
-		n := b.lockNode(key)
-		if !n.resyncing {
+		pending := n.pendingRecoveryLocked(key)
+		if pending == nil {
 			return n
 		}
-		b.resynced.Wait()
-		b.mu.Unlock() // the key may have moved to another node
+		b.mu.Unlock()
+
+		if expired == nil {
+			expired = time.After(timeout)
+		}
+		select {
+		case <-pending:
+			n = b.lockNode(key) // the key may have moved to another node
+		case <-expired:
+			return nil
+		}
 	}
 }
 

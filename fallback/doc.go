@@ -10,8 +10,8 @@
 // that is held without the backend reports [core.Lease.Degraded], and one that was granted locally
 // has the fencing token 0.
 //
-// When a node recovers, the process writes its leases to it before it requests any new lock. If
-// another process holds one of those keys by then, the local lease is lost at once.
+// When a node recovers, the process writes its leases to it, and no call for a key is sent before
+// that key's leases. If another process holds the key by then, the local lease is lost at once.
 //
 // # When the breaker opens
 //

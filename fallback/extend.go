@@ -24,12 +24,12 @@ func (b *Backend) extendRemote(ctx context.Context, n *node, h driver.Hold) (dri
 	wasUnsynced := own != nil && own.state != stored
 	b.mu.Unlock()
 
-	grant, err := b.remote.Extend(ctx, h)
+	grant, err := b.callExtend(ctx, h)
 	reacquired := errors.Is(err, driver.ErrLost) && b.beginReacquire(h, wasUnsynced)
 	if reacquired {
 		// A fencing token above 0 says that the hold exists already, so it passes the wait queue.
 		h.Fair, h.Turn, h.Fence = false, "", max(h.Fence, 1)
-		grant, err = b.remote.Acquire(ctx, h)
+		grant, err = b.callAcquire(ctx, h)
 		if errors.Is(err, driver.ErrNotAcquired) {
 			err = driver.ErrTaken
 		}

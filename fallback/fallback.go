@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -26,7 +27,7 @@ func Wrap(b core.Backend, opts ...Option) core.Backend {
 	}
 	s.require(b != nil, "Wrap", nil, "a Backend")
 
-	f := &Backend{
+	return &Backend{
 		remote:   b,
 		local:    core.Local(),
 		settings: s,
@@ -35,8 +36,6 @@ func Wrap(b core.Backend, opts ...Option) core.Backend {
 		holds:    newHoldTable(),
 		failOpen: map[string]time.Time{},
 	}
-	f.resynced.L = &f.mu
-	return f
 }
 
 // Backend is a [core.Backend] with a circuit breaker for each node, and local locks for outages.
@@ -59,9 +58,8 @@ type Backend struct {
 	// mu guards the fields below, and all nodes and holds. The local backend is called under it,
 	// so that it always agrees with holds.
 	mu          sync.Mutex
-	resynced    sync.Cond // signalled when a node stops resyncing
-	closed      bool      // Close was called after the last lock operation
-	openEngines int       // engines that subscribed to events and have not called Close
+	closed      bool // Close was called after the last lock operation
+	openEngines int  // engines that subscribed to events and have not called Close
 	nodes       map[string]*node
 	holds       holdTable
 	failOpen    map[string]time.Time // owners admitted by the Allow policy, and since when
@@ -84,11 +82,11 @@ func (b *Backend) Check() error {
 }
 
 // Node implements [driver.Sharded]. A backend that is not sharded has one node, named "".
-func (b *Backend) Node(key driver.Key) string {
+func (b *Backend) Node(key driver.Key) (name string) {
 	if sharded, ok := b.remote.(driver.Sharded); ok {
-		return sharded.Node(key)
+		b.guard.Call("Backend.Node", func() { name = sharded.Node(key) })
 	}
-	return ""
+	return name
 }
 
 // Close implements [driver.Backend]. Once the last engine is closed, open breakers stop probing
@@ -134,15 +132,20 @@ const (
 	retryWindow = driver.TripLimit / 2
 )
 
-// route calls remote while the key's breaker is closed, and localLocked while it is open. It
-// retries a remote call that meets an outage until the breaker opens or retryWindow has passed. A
-// retry has the same owner, so it cannot be granted twice.
+var errResyncTimeout = driver.Inconclusive(fmt.Errorf("%w: the backend is recovering and has not received this key's leases yet", driver.ErrUnsent))
+
+// route calls localLocked while the key's node is served locally, and otherwise remote. It retries
+// a remote call that meets an outage until the breaker opens or retryWindow has passed. A retry has
+// the same owner, so it cannot be granted twice.
 func (b *Backend) route(ctx context.Context, h driver.Hold, remote, localLocked operation) (driver.Grant, error) {
 	var uncertain error // from an earlier attempt that the server may have executed, or still may
 	start := time.Now()
 	for {
-		n := b.lockSyncedNode(h.Key)
-		if _, failOpen := b.failOpen[h.Owner]; failOpen || n.breakerOpen() {
+		n := b.lockSyncedNode(h.Key, driver.TripLimit)
+		if n == nil {
+			return driver.Grant{}, cmp.Or(uncertain, errResyncTimeout)
+		}
+		if _, failOpen := b.failOpen[h.Owner]; failOpen || n.servesLocallyLocked() {
 			grant, err := localLocked(ctx, n, h)
 			b.mu.Unlock()
 			grant.Repeated = uncertain != nil
@@ -162,7 +165,7 @@ func (b *Backend) route(ctx context.Context, h driver.Hold, remote, localLocked 
 		switch {
 		case !driver.IsOutage(err):
 			return grant, cmp.Or(uncertain, err)
-		case n.breakerOpen():
+		case n.servesLocally():
 			// The next round is served locally.
 		case time.Since(start) > retryWindow:
 			return grant, cmp.Or(uncertain, err)

@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sony/gobreaker/v2"
+
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
@@ -347,7 +349,7 @@ func TestProbe_RejectedTTLIsNoRecovery(t *testing.T) {
 	})
 }
 
-// All calls wait for the resync. It must be short for a distant server, and must finish for an
+// Other processes can take a key until the resync has written it. So that must be short for a distant server, and must finish for an
 // overloaded one.
 func TestResync_ManyLeases(t *testing.T) {
 	for name, c := range map[string]struct{ rtt, each, limit time.Duration }{
@@ -440,4 +442,128 @@ func TestResync_RefusedLeaseIsLost(t *testing.T) {
 			release(t, other)
 		})
 	}
+}
+
+// The resync takes five seconds. Calls for a key wait only until that key is written.
+func TestResync_DelaysNoOtherKey(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(s)
+		locks, other, elsewhere := newEngine(t, b, core.WithTTL(time.Hour)), newEngine(t, b), newEngine(t, s.memory)
+		openBreaker(t, s, locks, down)
+		for i := range 4100 { // five batches of a second each
+			acquire(t, locks, fmt.Sprint(i))
+		}
+		released, completed := acquire(t, locks, "released"), acquire(t, locks, "completed")
+		extended, stuck := acquire(t, locks, "extended"), acquire(t, locks, "stuck")
+		s.set("", slow)
+		wantState(t, locks, "", "half-open")
+		time.Sleep(2*slowReply + time.Millisecond) // the probe
+
+		var calls sync.WaitGroup
+		within2s := func(name string, want error, call func(context.Context) error) {
+			calls.Go(func() {
+				start := time.Now()
+				if err := call(t.Context()); !errors.Is(err, want) || time.Since(start) > driver.TripLimit {
+					t.Errorf("%s returned after %v: %v, want %v", name, time.Since(start), err, want)
+				}
+			})
+		}
+		acquires := func(key string) func(context.Context) error {
+			return func(ctx context.Context) error {
+				lease, err := other.Acquire(ctx, key)
+				if lease.Degraded() {
+					t.Errorf("%s was granted locally", key)
+				}
+				return err
+			}
+		}
+		within2s("Release", nil, released.Release)
+		within2s("ReleaseAfter", nil, func(ctx context.Context) error { return completed.ReleaseAfter(ctx, time.Hour) })
+		within2s("Extend", nil, func(ctx context.Context) error { return extended.Extend(ctx, 2*time.Hour) })
+		within2s("Acquire of a free key", nil, acquires("free"))
+		within2s("Acquire of a held key", core.ErrNotAcquired, acquires("4099"))
+		calls.Wait()
+
+		if state := breakerStates(locks)[""]; state != "half-open" {
+			t.Fatalf("the breaker is %s, so the calls did not meet the resync", state)
+		}
+		release(t, acquire(t, elsewhere, "released"))
+		for _, key := range []string{"completed", "extended", "free", "4099"} {
+			wantBusy(t, elsewhere, key)
+		}
+
+		s.set("", hung)
+		within2s("Release on a hung server", core.ErrUnavailable, stuck.Release)
+		calls.Wait()
+	})
+}
+
+// The resync is slow to send an owner's old release. That must not undo the owner's new grant.
+func TestResync_OldReleaseDoesNotOvertakeAcquire(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		s := newStore()
+		b := fallback.Wrap(slowReleaseStore{s, slowReply})
+		locks := newEngine(t, b)
+		h := driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), TTL: time.Minute}
+		openBreaker(t, s, locks, down)
+		_, _ = b.Release(t.Context(), h, driver.After{}) // the rollback of a failed attempt
+		time.Sleep(2 * slowReply)
+
+		s.set("", none)
+		wantState(t, locks, "", "half-open")
+		time.Sleep(slowReply + 10*time.Millisecond) // the probe
+		if grant, err := b.Acquire(t.Context(), h); err != nil || grant.Degraded != "" {
+			t.Fatalf("got %+v, %v", grant, err)
+		}
+
+		wantState(t, locks, "", "closed")
+		wantBusy(t, newEngine(t, s), "k")
+	})
+}
+
+// The breaker needs several probes. No lock may be granted locally between them, because nothing
+// would write it to the server.
+func TestResync_WithSeveralProbes(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		s := newStore()
+		locks := newEngine(t, fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{MaxRequests: 3, Timeout: time.Second})))
+		openBreaker(t, s, locks, slow)
+
+		var callers sync.WaitGroup
+		keys := 0
+		for ; breakerStates(locks)[""] != "closed"; keys++ {
+			key := fmt.Sprint(keys)
+			callers.Go(func() { acquire(t, locks, key) })
+			time.Sleep(100 * time.Millisecond)
+		}
+		callers.Wait()
+
+		elsewhere := newEngine(t, s.memory)
+		for i := range keys {
+			wantBusy(t, elsewhere, fmt.Sprint(i))
+		}
+	})
+}
+
+// Probes and resyncs call the backend on goroutines of their own.
+func TestResync_BackendPanics(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		s := newStore()
+		locks := newEngine(t, fallback.Wrap(s))
+		remote := acquire(t, locks, "remote")
+		openBreaker(t, s, locks, down)
+		local := acquire(t, locks, "local")
+
+		s.set("", panics)
+		release(t, remote)
+		wantState(t, locks, "", "closed") // a panic is no evidence of an outage
+		s.set("", none)
+		time.Sleep(2 * time.Second)
+
+		elsewhere := newEngine(t, s)
+		wantBusy(t, elsewhere, "local")
+		release(t, acquire(t, elsewhere, "remote"))
+		release(t, local)
+	})
 }

@@ -1,20 +1,23 @@
 package fallback
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/stack"
 )
 
 const (
 	// bestEffortTimeout is how long Release waits for a node whose breaker is open.
 	bestEffortTimeout = 50 * time.Millisecond
-	// resyncReleaseTimeout is how long Release waits for a node that is resyncing.
-	resyncReleaseTimeout = driver.TripLimit - 100*time.Millisecond
+	// releaseTimeout is how long Release waits in all. A Redis call ends by itself just before.
+	releaseTimeout = driver.TripLimit - 5*time.Millisecond
+	// noTimeout is a timeout that never ends.
+	noTimeout = time.Duration(math.MaxInt64)
 	// largeResult is the size above which even a healthy server may be too slow to accept a result.
 	largeResult = 64 << 10
 )
@@ -37,41 +40,32 @@ type release struct {
 // completes reports whether the key is to stay blocked because its work is done.
 func (r *release) completes() bool { return r.after.Keep > 0 }
 
+var errReleaseTimeout = fmt.Errorf("%w: the backend did not confirm the release in time", driver.ErrInconclusive)
+
 // Release implements [driver.Backend]. It returns [driver.ErrLater] for a completion that cannot
 // be stored yet, and the engine repeats the call until it can.
+//
+// It returns within [driver.TripLimit] even if the wrapped backend or a callback does not. The
+// release then goes on in the background.
 func (b *Backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	n := b.lockNode(h.Key)
-	r := release{node: n, hold: h, after: after, isRetry: after.Late, breakerOpen: n.breakerOpen()}
-	if n.resyncing {
-		b.mu.Unlock()
-		return b.releaseDuringResync(ctx, r)
-	}
-	return b.releaseAndUnlock(ctx, &r)
-}
-
-var errReleaseTimeout = fmt.Errorf("%w: the backend is recovering and did not confirm the release in time", driver.ErrInconclusive)
-
-// releaseDuringResync resyncs r's key ahead of the others and then releases it, because the whole
-// resync may take longer than a Release is allowed to. A merely local release would not learn that
-// another process has taken the key, and would leave the key locked if this process exits.
-func (b *Backend) releaseDuringResync(ctx context.Context, r release) (others bool, err error) {
-	r.after.Result = bytes.Clone(r.after.Result) // the goroutine may outlive this call
-
+	r := &release{hold: h, after: after, isRetry: after.Late}
 	done := make(chan struct{})
-	go func() {
+	stack.Go(func() {
 		defer close(done)
-		synced := r.node.resyncKey(r.hold.Key.String()) == nil
 
-		b.mu.Lock()
-		recovering := synced && r.node.resyncing
-		r.breakerOpen = r.node.breakerOpen() && !recovering
-		r.othersWait, r.err = b.releaseAndUnlock(context.WithoutCancel(ctx), &r)
-	}()
+		// During a resync, a merely local release would not learn that another process has taken the
+		// key, and would leave the key locked if this process exits.
+		r.node = b.lockSyncedNode(h.Key, noTimeout)
+		r.breakerOpen = r.node.servesLocallyLocked()
+		r.othersWait, r.err = b.releaseAndUnlock(ctx, r)
+	})
 
+	timer := time.NewTimer(releaseTimeout)
+	defer timer.Stop()
 	select {
 	case <-done:
 		return r.othersWait, r.err
-	case <-time.After(resyncReleaseTimeout):
+	case <-timer.C:
 		return false, errReleaseTimeout
 	}
 }
@@ -159,7 +153,7 @@ func (b *Backend) releaseBestEffort(ctx context.Context, r *release) {
 // this call and will repeat a completion itself.
 func (b *Backend) releaseRemote(ctx context.Context, n *node, h driver.Hold, after driver.After, byResync bool) (others bool, err error) {
 	sent := time.Now()
-	others, err = b.remote.Release(ctx, h, after)
+	others, err = b.callRelease(ctx, h, after)
 	if errors.Is(err, driver.ErrUnavailable) {
 		if after.Keep == 0 {
 			h.Replicas = 0 // only a completion waits for replicas
@@ -177,7 +171,7 @@ func (b *Backend) releaseRemote(ctx context.Context, n *node, h driver.Hold, aft
 	switch {
 	case own != nil && completionStored && byResync:
 		own.completionStored = true
-	case n.breakerOpen() && !n.resyncing:
+	case n.servesLocallyLocked():
 		// Keep the record: calls are still served locally, and the resync sends it again.
 	default:
 		b.removeLocked(own)

@@ -99,40 +99,18 @@ func TestRelease_DuringResyncReportsLoss(t *testing.T) {
 	})
 }
 
-func TestRelease_DoesNotWaitForWholeResync(t *testing.T) {
+func TestRelease_BackendBlocks(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		s := newStore()
-		locks, elsewhere := newEngine(t, fallback.Wrap(s), core.WithTTL(time.Hour)), newEngine(t, s.memory)
-		openBreaker(t, s, locks, down)
-		for i := range 4100 { // five batches of a second each
-			acquire(t, locks, fmt.Sprint(i))
-		}
-		released, completed, stuck := acquire(t, locks, "released"), acquire(t, locks, "completed"), acquire(t, locks, "stuck")
-		s.set("", slow)
-		wantState(t, locks, "", "half-open")
-		time.Sleep(2*slowReply + time.Millisecond) // the probe
+		lease := acquire(t, newEngine(t, fallback.Wrap(slowReleaseStore{s, 6 * time.Second})), "k")
 
-		var calls sync.WaitGroup
-		within2s := func(want error, call func(context.Context) error) {
-			calls.Go(func() {
-				start := time.Now()
-				if err := call(t.Context()); !errors.Is(err, want) || time.Since(start) > driver.TripLimit {
-					t.Errorf("after %v: %v, want %v", time.Since(start), err, want)
-				}
-			})
-		}
-		within2s(nil, released.Release)
-		within2s(nil, func(ctx context.Context) error { return completed.ReleaseAfter(ctx, time.Hour) })
-		calls.Wait()
-
-		release(t, acquire(t, elsewhere, "released"))
-		if info, err := elsewhere.Inspect(t.Context(), "completed"); err != nil || !info.Completed {
-			t.Errorf("the completion is not stored: %+v, %v", info, err)
+		start := time.Now()
+		if err := lease.Release(t.Context()); !errors.Is(err, core.ErrUnavailable) || time.Since(start) > driver.TripLimit {
+			t.Errorf("after %v: %v", time.Since(start), err)
 		}
 
-		s.set("", hung)
-		within2s(core.ErrUnavailable, stuck.Release)
-		calls.Wait()
+		time.Sleep(20 * time.Second) // less than the TTL
+		release(t, acquire(t, newEngine(t, s), "k"))
 	})
 }
 

@@ -25,6 +25,7 @@ const (
 	migrating          // the slot is migrating
 	quarantined        // it may have lost locks, and grants none
 	wrongType          // the key holds something that is not a lock
+	panics             // the client panics
 )
 
 const slowReply = 500 * time.Millisecond
@@ -84,6 +85,8 @@ func callServer[T any](s *store, key driver.Key, takes bool, do func(memory core
 		return reply, driver.Inconclusive(fmt.Errorf("%w: the slot is migrating", driver.ErrUnsent))
 	case f == quarantined && takes:
 		return reply, &driver.QuarantineError{RetryAfter: time.Minute}
+	case f == panics:
+		panic("the client has a bug")
 	case f == denied:
 		return reply, driver.ErrDenied
 	case f == wrongType:
@@ -232,6 +235,17 @@ func (l lostReplyStore) Acquire(ctx context.Context, h driver.Hold) (driver.Gran
 func (l lostReplyStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	time.Sleep(100 * time.Millisecond)
 	return l.store.Release(ctx, h, after)
+}
+
+// slowReleaseStore is a store whose releases arrive after a delay.
+type slowReleaseStore struct {
+	*store
+	delay time.Duration
+}
+
+func (s slowReleaseStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+	time.Sleep(s.delay)
+	return s.store.Release(ctx, h, after)
 }
 
 // maxTTLStore is a store that rejects long TTLs without calling its server, as a RedLock does.

@@ -1,0 +1,31 @@
+package fallback
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/latchkit/latchkit/core/driver"
+)
+
+// The wrapped backend may be user code. These methods turn its panic into an error, because probes,
+// resyncs and releases call it on goroutines where a panic would end the process.
+
+var errBackendPanic = fmt.Errorf("%w: it panicked; the log has the stack trace", driver.ErrInconclusive)
+
+func (b *Backend) callAcquire(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
+	err = errBackendPanic
+	b.guard.Call("Backend.Acquire", func() { grant, err = b.remote.Acquire(ctx, h) })
+	return grant, err
+}
+
+func (b *Backend) callExtend(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
+	err = errBackendPanic
+	b.guard.Call("Backend.Extend", func() { grant, err = b.remote.Extend(ctx, h) })
+	return grant, err
+}
+
+func (b *Backend) callRelease(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
+	err = errBackendPanic
+	b.guard.Call("Backend.Release", func() { others, err = b.remote.Release(ctx, h, after) })
+	return others, err
+}
