@@ -140,7 +140,8 @@ func (r *RedLock) timeout() time.Duration {
 	return min(timeout, callLimit)
 }
 
-// timeoutFor returns the timeout of a broadcast about h that must end by deadline.
+// timeoutFor returns the timeout of a broadcast that acquires or extends h and must end by
+// deadline. It leaves most of the TTL for the work, or for another attempt.
 func (r *RedLock) timeoutFor(h driver.Hold, deadline time.Time) time.Duration {
 	timeout := r.timeout()
 

@@ -24,7 +24,7 @@ func (r *RedLock) Release(ctx context.Context, h driver.Hold, after driver.After
 	completes := after.Keep > 0
 	keepUntil := time.Now().Add(after.Keep)
 
-	b := r.broadcast(h.Owner, r.timeoutFor(h, callDeadline()), func(n *nodeState) (result reply) {
+	b := r.broadcast(h.Owner, r.timeout(), func(n *nodeState) (result reply) {
 		result.othersWait, result.err = n.Release(ctx, h, remainder(after, keepUntil))
 		return result
 	})

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -58,5 +60,25 @@ func TestRelease_DroppedResult(t *testing.T) {
 		if err := attempt(r); !errors.As(err, &busy) || !busy.Completed {
 			t.Errorf("the next Acquire: %v", err)
 		}
+	})
+}
+
+// The TTL says nothing about how long a release or a completion may take.
+func TestRelease_ShortTTLDoesNotShortenTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes := newNodes(3)
+		var slow [3]atomic.Bool
+		for i := range nodes {
+			slow[i].Store(true)
+			nodes[i] = slowRelease{nodes[i], &slow[i]}
+		}
+		r, h := newEnrolled(t, nodes), hold("k")
+		h.TTL = 40 * time.Millisecond
+		mustAcquire(t, r, &h)
+
+		if _, err := r.Release(t.Context(), h, driver.After{Keep: time.Minute}); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(time.Second)
 	})
 }
