@@ -95,9 +95,35 @@ func TestChecker(t *testing.T) {
 			at(permit, 102, 9000, 4)}, 2, 0, 0},
 	} {
 		a := &arena{workerConfig: workerConfig{TTL: 1000}, victimRecorder: &recorder{process: "victim"}}
-		acquired := [3]int{len(overlaps(c.holds, (*hold).trustedEnd)), len(overlaps(c.holds, a.notifiedBy)), len(fenceViolations(c.holds, true))}
-		if want := [3]int{c.overlaps, c.unnotified, c.badFences}; acquired != want {
-			t.Errorf("%s: %v, want %v", c.what, acquired, want)
+		got := [3]int{len(overlaps(c.holds, (*hold).trustedEnd)), len(overlaps(c.holds, a.notifiedBy)), len(fenceViolations(c.holds, true))}
+		if want := [3]int{c.overlaps, c.unnotified, c.badFences}; got != want {
+			t.Errorf("%s: %v, want %v", c.what, got, want)
+		}
+	}
+}
+
+// Only a hand-off just after the server has lost the key may have a token that is out of order.
+func TestChecker_HandOffException(t *testing.T) {
+	at := func(process string, start, fence int64) *hold {
+		return &hold{Process: process, Requested: start - 1, Start: start, Released: start + 5, Until: 900, Fence: fence}
+	}
+	granted := at("a", 10, 100)
+	for _, c := range []struct {
+		what       string
+		holds      []*hold
+		excluding  bool
+		violations int
+	}{
+		{"a smaller token", []*hold{granted, at("b", 12, 200), at("a", 20, 101)}, false, 0},
+		{"an equal token", []*hold{granted, at("b", 12, 101), at("a", 20, 101)}, false, 0},
+		{"a second hand-off", []*hold{granted, at("b", 12, 200), at("a", 20, 101), at("a", 30, 102)}, false, 0},
+		{"the server kept its data", []*hold{granted, at("b", 12, 200), at("a", 20, 101)}, true, 1},
+		{"no hand-off", []*hold{granted, at("b", 12, 200), at("a", 20, 150)}, false, 1},
+		{"the other came after the hand-off", []*hold{granted, at("a", 20, 101), at("b", 30, 101)}, false, 1},
+		{"the other came before the grant", []*hold{at("b", 2, 200), granted, at("a", 20, 101)}, false, 2},
+	} {
+		if got := fenceViolations(c.holds, c.excluding); len(got) != c.violations {
+			t.Errorf("%s: %q, want %d violations", c.what, got, c.violations)
 		}
 	}
 }

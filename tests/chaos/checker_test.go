@@ -105,7 +105,8 @@ func overlaps(holds []*hold, trustedEnd func(*hold) int64) (violations []string)
 
 // fenceViolations describes the holds of a key whose token does not exceed that of an earlier hold.
 // A hold is certainly earlier if its Acquire returned before the other's was called, or, under
-// exclusion, if it ended before the other began.
+// exclusion, if it ended before the other began. Without exclusion the server may lose a key, and
+// docs/safety.md then makes an exception for a hand-off.
 func fenceViolations(holds []*hold, excluding bool) (violations []string) {
 	for i, h := range holds {
 		for _, other := range holds[:i] {
@@ -113,13 +114,48 @@ func fenceViolations(holds []*hold, excluding bool) (violations []string) {
 			bothLived := h.Start < h.trustedEnd() && other.Start < other.trustedEnd()
 			endedBefore := bothExclusive && bothLived && other.trustedEnd() <= h.Start
 			before := other.Start < h.Requested || excluding && endedBefore
-			if h.Fence == other.Fence || before && h.Fence < other.Fence {
+			outOfOrder := h.Fence == other.Fence || before && h.Fence < other.Fence
+			if !outOfOrder {
+				continue
+			}
+
+			handOffExplains := racesHandOff(holds, h, other) || racesHandOff(holds, other, h)
+			if excluding || !handOffExplains {
 				violations = append(violations, fmt.Sprintf("fences do not grow:\n%v\n%v", other, h))
 				break
 			}
 		}
 	}
 	return violations
+}
+
+// racesHandOff reports whether h was handed off, and the server may have granted other to another
+// process between the grant that h stems from and the start of h.
+func racesHandOff(holds []*hold, h, other *hold) bool {
+	granted := h
+	for from := handedOffBy(holds, h); from != nil; from = handedOffBy(holds, from) {
+		granted = from
+	}
+
+	inWindow := granted.Requested < other.Start && other.Requested < h.Start
+	return granted != h && other.Process != h.Process && inWindow
+}
+
+// handedOffBy returns the hold that passed its lock to h, or nil. A hand-off stays in the process,
+// and gives the next token.
+func handedOffBy(holds []*hold, h *hold) *hold {
+	if h.Kind != core.Exclusive || h.Fair {
+		return nil
+	}
+
+	for _, from := range holds {
+		sameLock := from.Process == h.Process && from.request == h.request
+		releasedBefore := from.Released != 0 && from.Released <= h.Start
+		if sameLock && releasedBefore && from.Fence+1 == h.Fence {
+			return from
+		}
+	}
+	return nil
 }
 
 // countLate counts the exclusive holders that were still working when the next one got the key.
