@@ -125,7 +125,7 @@ func TestBreaker_StateIsKnownBeforeFirstLock(t *testing.T) {
 	rdb := downRedis()
 	defer rdb.Close()
 	for _, store := range []core.Backend{newStore(), core.Redis(rdb)} {
-		wantState(t, newEngine(t, fallback.Wrap(store)), "", "closed")
+		awaitState(t, newEngine(t, fallback.Wrap(store)), "closed")
 	}
 }
 

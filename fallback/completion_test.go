@@ -196,10 +196,10 @@ func TestComplete_ExpiredCooldownsFreeMemory(t *testing.T) {
 		before := heapSize()
 		for i := range 4000 {
 			lease := acquire(t, locks, fmt.Sprint("order:", i))
-			if err := lease.ReleaseAfter(t.Context(), time.Minute); err != nil {
+			if err := lease.ReleaseAfter(t.Context(), time.Second); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(time.Millisecond)
+			time.Sleep(100 * time.Microsecond)
 		}
 		during := heapSize()
 		time.Sleep(time.Minute + 5*time.Second)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 func TestCallbacks_MayUseLocks(t *testing.T) {
@@ -189,10 +190,9 @@ func TestClose_FreesEngineOverSharedFallback(t *testing.T) {
 	}
 
 	closed := weak.Make(locks)
-	for deadline := time.Now().Add(10 * time.Second); closed.Value() != nil; runtime.GC() {
-		if time.Now().After(deadline) {
-			t.Fatal("the closed engine is still reachable")
-		}
-	}
+	testwait.Until(t, "the closed engine is freed", func() bool {
+		runtime.GC()
+		return closed.Value() == nil
+	})
 	runtime.KeepAlive(shared)
 }

@@ -27,7 +27,7 @@ func ExampleWrap() {
 	ctx := context.Background()
 	defer locks.Close(ctx)
 
-	lease, err := locks.Acquire(ctx, "order:42") // fails for about 200 ms, which opens the breaker
+	lease, err := locks.Acquire(ctx, "order:42", core.WithWait(time.Minute)) // the breaker opens after about 200 ms
 	if err != nil {
 		panic(err)
 	}
@@ -140,8 +140,11 @@ func acquireTwice(opt fallback.Option) {
 	}
 	ctx := context.Background()
 	defer locks.Close(ctx)
+
+	wait := time.Minute // the first caller waits for the breaker to open
 	for _, who := range []string{"first", "second"} {
-		lease, err := locks.Acquire(ctx, "order:42")
+		lease, err := locks.Acquire(ctx, "order:42", core.WithWait(wait))
+		wait = 0
 		if errors.Is(err, core.ErrNotAcquired) {
 			err = core.ErrNotAcquired
 		}

@@ -18,16 +18,16 @@ import (
 
 func TestDriver(t *testing.T) {
 	t.Parallel()
-	t.Run("with its store", func(t *testing.T) {
+	t.Run("breaker closed", func(t *testing.T) {
 		t.Parallel()
 		drivertest.Run(t, func(*testing.T) driver.Backend { return fallback.Wrap(core.Local()) })
 	})
-	t.Run("without it", func(t *testing.T) {
+	t.Run("breaker open", func(t *testing.T) {
 		t.Parallel()
 		drivertest.Run(t, func(*testing.T) driver.Backend {
 			s := newStore()
 			s.set("", down)
-			b := fallback.Wrap(s)
+			b := fallback.Wrap(s, openAtOnce)
 			h := driver.Hold{Key: driver.Key{Name: "opens the breaker"}, Owner: "me", TTL: time.Second}
 			if _, err := b.Acquire(t.Context(), h); err != nil {
 				t.Fatal(err)
@@ -140,7 +140,7 @@ func TestAcquire_OneHolderWhileServerFlaps(t *testing.T) {
 					lease, err := engines[i%2].Acquire(ctx, key, core.WithTTL(4*time.Second),
 						core.WithWait(time.Duration(n%3)*100*time.Millisecond))
 					if err != nil {
-						time.Sleep(time.Millisecond)
+						time.Sleep(5 * time.Millisecond)
 						continue
 					}
 					mu.Lock()

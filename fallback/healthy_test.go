@@ -12,21 +12,12 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
-	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
-
-// wantBusy fails unless locks is refused key, which another process holds.
-func wantBusy(t *testing.T, locks *core.Locks, key string, opts ...core.Option) {
-	t.Helper()
-	if lease, err := locks.Acquire(t.Context(), key, opts...); !errors.Is(err, core.ErrNotAcquired) {
-		release(t, lease)
-		t.Fatalf("beside the holder of %s: error %v, breakers %v", key, err, breakerStates(locks))
-	}
-}
 
 // For a client that reads from replicas, the former master replies READONLY instead of MOVED.
 func TestNoOutage_PlannedFailover(t *testing.T) {
@@ -41,7 +32,7 @@ func TestNoOutage_PlannedFailover(t *testing.T) {
 	cluster.Failover("k")
 	cluster.WaitOK()
 	for locks, option := range options {
-		lease := acquire(t, locks, "k", option, core.WithWait(10*time.Second))
+		lease := acquire(t, locks, "k", option, waitLong)
 		if lease.Degraded() {
 			t.Errorf("a degraded lease, breakers %v", breakerStates(locks))
 		}
@@ -55,8 +46,8 @@ func TestNoOutage_OtherMasterIsDead(t *testing.T) {
 	defer release(t, acquire(t, newEngine(t, core.Redis(cluster.Client())), "a"))
 	locks := newEngine(t, fallback.Wrap(core.Redis(cluster.Client())))
 	cluster.MasterFor("b").Kill() // a is in the last third of the slots, b in the first
-	release(t, acquire(t, locks, "b", core.WithWait(time.Minute)))
-	wantBusy(t, locks, "a")
+	release(t, acquire(t, locks, "b", waitLong))
+	awaitBusy(t, locks, "a")
 }
 
 // There are more callers than the client has connections.
@@ -76,7 +67,7 @@ func TestNoOutage_ManyCallersWaitForReplicas(t *testing.T) {
 			})
 		}
 		time.Sleep(250 * time.Millisecond)
-		wantBusy(t, locks, "k")
+		awaitBusy(t, locks, "k")
 	}
 }
 
@@ -105,7 +96,7 @@ func TestNoOutage_ClientWithShortTimeouts(t *testing.T) {
 	s := redistest.Start(t)
 	defer release(t, acquire(t, newEngine(t, core.Redis(s.Client())), "k"))
 	for _, limits := range [][2]time.Duration{{time.Nanosecond, time.Minute}, {time.Minute, time.Nanosecond}} {
-		wantBusy(t, newEngine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) {
+		awaitBusy(t, newEngine(t, fallback.Wrap(core.Redis(s.NewClient(func(o *redis.Options) {
 			o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout, o.WriteTimeout = true, -1, limits[0], limits[1]
 		})))), "k")
 	}
@@ -122,9 +113,10 @@ func isGoRedis924OrNewer() bool {
 func TestNoOutage_FormerMasterHangs(t *testing.T) {
 	t.Parallel()
 	promoted := redistest.Start(t)
-	acquire(t, newEngine(t, core.Redis(promoted.Client())), "k")
+	acquire(t, newEngine(t, core.Redis(promoted.Client())), "k", core.WithTTL(time.Hour))
 	for _, process := range []string{"idle", "new"} {
 		t.Run(process, func(t *testing.T) {
+			t.Parallel()
 			former := redistest.Start(t)
 			var over, requested atomic.Bool
 			hang, endHang := context.WithCancel(t.Context())
@@ -168,10 +160,13 @@ func TestNoOutage_OneSentinelHangs(t *testing.T) {
 	set := redistest.StartSentinel(t, 1, 3)
 	acquire(t, newEngine(t, core.Redis(set.Master().Client())), "k")
 	set.Sentinels()[0].Pause()
-	rdb := set.NewClient(func(o *redis.FailoverOptions) {
+
+	shortTimeouts := set.NewClient(func(o *redis.FailoverOptions) {
 		o.ReadTimeout, o.DialTimeout, o.MaxRetries, o.ConnMaxIdleTime = 200*time.Millisecond, 500*time.Millisecond, -1, -1
 	})
-	wantBusy(t, newEngine(t, fallback.Wrap(core.Redis(rdb))), "k")
+	for _, rdb := range []*redis.Client{set.Client(), shortTimeouts} {
+		awaitBusy(t, newEngine(t, fallback.Wrap(core.Redis(rdb), openAtOnce)), "k")
+	}
 }
 
 func TestNoOutage_WrongConfiguration(t *testing.T) {
@@ -179,14 +174,21 @@ func TestNoOutage_WrongConfiguration(t *testing.T) {
 	server := redistest.Start(t)
 	noScripts := redistest.Start(t, redistest.WithArgs("--rename-command", "EVAL", "", "--rename-command", "EVALSHA", ""))
 	sentinel := redistest.StartSentinel(t, 0, 1).Sentinels()[0]
+	certificate := redistest.NewCertificate(t)
+	tlsServer, tlsAddr := redistest.StartTLS(t, certificate)
+	noCertificate := tlsServer.NewClient(func(o *redis.Options) {
+		o.Addr, o.TLSConfig = tlsAddr, certificate.Config()
+		o.TLSConfig.Certificates = nil
+	})
 
 	for name, c := range map[string]struct {
 		client *redis.Client
 		cause  string
 	}{
-		"DB out of range":      {server.NewClient(func(o *redis.Options) { o.DB = 99 }), "DB index"},
-		"EVAL renamed":         {noScripts.Client(), "eval"},
-		"a sentinel's address": {sentinel.Client(), "unknown command"},
+		"DB out of range":       {server.NewClient(func(o *redis.Options) { o.DB = 99 }), "DB index"},
+		"EVAL renamed":          {noScripts.Client(), "eval"},
+		"a sentinel's address":  {sentinel.Client(), "unknown command"},
+		"no client certificate": {noCertificate, "certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			locks := newEngine(t, fallback.Wrap(core.Redis(c.client), openAtOnce))
@@ -199,8 +201,6 @@ func TestNoOutage_WrongConfiguration(t *testing.T) {
 	}
 }
 
-var openAtOnce = fallback.WithBreaker(gobreaker.Settings{ReadyToTrip: func(gobreaker.Counts) bool { return true }})
-
 // The service's own blocking commands occupy every connection of the pool.
 func TestNoOutage_PoolExhausted(t *testing.T) {
 	t.Parallel()
@@ -209,8 +209,10 @@ func TestNoOutage_PoolExhausted(t *testing.T) {
 		servers []*redistest.Server
 		backend func([]redis.UniversalClient) core.Backend
 	}{
-		"Redis":   {servers[:1], func(clients []redis.UniversalClient) core.Backend { return core.Redis(clients[0]) }},
-		"RedLock": {servers[1:], func(clients []redis.UniversalClient) core.Backend { return core.RedLock(clients) }},
+		"Redis": {servers[:1], func(clients []redis.UniversalClient) core.Backend { return core.Redis(clients[0]) }},
+		"RedLock": {servers[1:], func(clients []redis.UniversalClient) core.Backend {
+			return core.RedLock(clients, core.WithNodeTimeout(time.Second)) // a busy machine may need that long for a probe
+		}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -224,28 +226,24 @@ func TestNoOutage_PoolExhausted(t *testing.T) {
 				}))
 				theirs = append(theirs, s.Client())
 			}
-			defer release(t, acquire(t, newEngine(t, c.backend(theirs)), "k", core.WithWait(10*time.Second)))
+			defer release(t, acquire(t, newEngine(t, c.backend(theirs)), "k", waitLong))
 			locks := newEngine(t, fallback.Wrap(c.backend(ours), openAtOnce))
 
 			var blocking sync.WaitGroup
 			defer blocking.Wait()
-			for _, rdb := range ours {
-				blocking.Go(func() { rdb.BLPop(t.Context(), 4*time.Second, "empty") })
+			for i, rdb := range ours {
+				blocking.Go(func() { rdb.BLPop(t.Context(), time.Minute, "list") })
+				defer theirs[i].LPush(t.Context(), "list", "unblocks it")
+				testwait.Until(t, "BLPOP has the connection", func() bool {
+					return strings.Contains(theirs[i].Info(t.Context(), "clients").Val(), "blocked_clients:1")
+				})
 			}
 
-			failures := 0
-			for end := time.Now().Add(4 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
-				lease, err := locks.Acquire(t.Context(), "k")
-				if err == nil {
-					release(t, lease)
-					t.Fatalf("a second holder; breakers %v", locks.Breakers())
+			// A RedLock's first calls to its nodes end after 2 s, and the next attempt must see that.
+			for start := time.Now(); time.Since(start) < 2500*time.Millisecond; {
+				if _, err := locks.Acquire(t.Context(), "k"); !errors.Is(err, core.ErrUnavailable) {
+					t.Fatalf("got %v, want ErrUnavailable; breakers %v", err, locks.Breakers())
 				}
-				if errors.Is(err, core.ErrUnavailable) {
-					failures++
-				}
-			}
-			if failures == 0 {
-				t.Error("the pool was never exhausted")
 			}
 		})
 	}

@@ -2,18 +2,23 @@ package fallback_test
 
 import (
 	"context"
+	"errors"
+	"flag"
 	"log/slog"
 	"os"
 	"runtime"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9/logging"
+	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // openBreaker opens the breaker, and then leaves the server with the fault f.
@@ -33,6 +38,9 @@ func heapSize() int64 {
 }
 
 func TestMain(m *testing.M) {
+	// The tests on real servers mostly wait. A -parallel flag still overrides this.
+	_ = flag.Set("test.parallel", strconv.Itoa(max(4, runtime.GOMAXPROCS(0))))
+
 	logging.Disable()
 	slog.SetDefault(slog.New(slog.DiscardHandler))
 	os.Exit(m.Run())
@@ -78,7 +86,7 @@ func newEngine(t *testing.T, b core.Backend, opts ...core.Option) *core.Locks {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond) // some tests leave leases held
 		defer cancel()
 		_ = locks.Close(ctx)
 	})
@@ -110,7 +118,7 @@ func breakerStates(locks *core.Locks) map[string]string {
 	return all
 }
 
-// wantState waits for up to 10 s until the breaker of node is in that state.
+// wantState waits for up to 10 s of a fake clock until the breaker of node is in that state.
 func wantState(t *testing.T, locks *core.Locks, node, state string) {
 	t.Helper()
 	for end := time.Now().Add(10 * time.Second); breakerStates(locks)[node] != state; time.Sleep(5 * time.Millisecond) {
@@ -119,3 +127,36 @@ func wantState(t *testing.T, locks *core.Locks, node, state string) {
 		}
 	}
 }
+
+// awaitState is wantState for real servers, on a machine that may be busy.
+func awaitState(t *testing.T, locks *core.Locks, state string) {
+	t.Helper()
+	testwait.Until(t, "the breaker is "+state, func() bool { return breakerStates(locks)[""] == state })
+}
+
+// wantBusy fails unless locks is refused key, which another process holds.
+func wantBusy(t *testing.T, locks *core.Locks, key string) {
+	t.Helper()
+	if _, err := locks.Acquire(t.Context(), key); !errors.Is(err, core.ErrNotAcquired) {
+		t.Fatalf("beside the holder of %s: error %v, breakers %v", key, err, breakerStates(locks))
+	}
+}
+
+// awaitBusy is like wantBusy, but retries after ErrUnavailable. A grant fails the test at once.
+func awaitBusy(t *testing.T, locks *core.Locks, key string) {
+	t.Helper()
+	testwait.Until(t, key+" is reported as busy", func() bool {
+		_, err := locks.Acquire(t.Context(), key)
+		if !errors.Is(err, core.ErrNotAcquired) && !errors.Is(err, core.ErrUnavailable) {
+			t.Fatalf("beside the holder of %s: error %v, breakers %v", key, err, locks.Breakers())
+		}
+		return errors.Is(err, core.ErrNotAcquired)
+	})
+}
+
+var (
+	// openAtOnce makes a single failure open the breaker.
+	openAtOnce = fallback.WithBreaker(gobreaker.Settings{ReadyToTrip: func(gobreaker.Counts) bool { return true }})
+	// waitLong lets an Acquire outlast an outage on a busy machine.
+	waitLong = core.WithWait(time.Minute)
+)

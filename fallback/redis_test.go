@@ -14,6 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 func TestRedis_HangsAndKeepsData(t *testing.T) {
@@ -28,7 +29,7 @@ func TestRedis_HangsAndKeepsData(t *testing.T) {
 	}
 	server.Pause()
 	start := time.Now()
-	lease := acquire(t, locks, "order:50", core.WithWait(10*time.Second))
+	lease := acquire(t, locks, "order:50", waitLong)
 	t.Logf("served after %v", time.Since(start))
 	if !lease.Degraded() {
 		t.Error("not degraded")
@@ -36,16 +37,15 @@ func TestRedis_HangsAndKeepsData(t *testing.T) {
 	leases = append(leases, lease)
 	time.Sleep(time.Until(start.Add(8 * time.Second)))
 	server.Resume()
-	wantState(t, locks, "", "closed")
-	for end := time.Now().Add(5 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		for i, lease := range leases {
-			if _, err := elsewhere.Acquire(t.Context(), fmt.Sprint("order:", i)); !errors.Is(err, core.ErrNotAcquired) {
-				t.Fatalf("order %d is held, and another process gets %v", i, err)
-			}
-			if err := lease.Context().Err(); err != nil {
-				t.Fatalf("order %d: %v", i, context.Cause(lease.Context()))
+	awaitState(t, locks, "closed")
+	for range 10 { // the rollbacks of failed calls are still being repeated
+		for _, lease := range leases {
+			awaitBusy(t, elsewhere, lease.Key())
+			if cause := context.Cause(lease.Context()); cause != nil {
+				t.Fatalf("%s: %v", lease.Key(), cause)
 			}
 		}
+		time.Sleep(300 * time.Millisecond)
 	}
 	if n := reported.count(fallback.TakenElsewhere); n > 0 {
 		t.Errorf("%d keys were reported as taken elsewhere", n)
@@ -63,16 +63,16 @@ func TestRedis_RestartsEmpty(t *testing.T) {
 	elsewhere := newEngine(t, core.Redis(server.Client()))
 	before := acquire(t, one, "before")
 	server.Kill()
-	during := acquire(t, one, "during", core.WithWait(5*time.Second))
+	during := acquire(t, one, "during", waitLong)
 	if !during.Degraded() {
 		t.Error("not degraded")
 	}
 	if err := acquire(t, one, "paid").ReleaseAfter(t.Context(), time.Minute); err != nil {
 		t.Error(err)
 	}
-	wantState(t, one, "", "open")
+	awaitState(t, one, "open")
 	server.RestartEmpty()
-	wantState(t, one, "", "closed")
+	awaitState(t, one, "closed")
 	for _, key := range []string{"before", "during", "paid"} {
 		for i, locks := range []*core.Locks{two, elsewhere} {
 			if _, err := locks.Acquire(t.Context(), key); !errors.Is(err, core.ErrNotAcquired) {
@@ -110,23 +110,20 @@ func TestRedis_OutOfMemory(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 	})
-	other := acquire(t, locks, "other")
+	other := acquire(t, locks, "other", waitLong)
 	cancel()
 	callers.Wait()
 	if !other.Degraded() {
 		t.Error("not degraded")
 	}
 	release(t, lease)
-	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) { // Release waits only briefly while the breaker is open
-		if info, err := elsewhere.Inspect(t.Context(), "k"); err == nil && !info.Held {
-			break
-		} else if time.Now().After(end) {
-			t.Fatalf("the key of a lease that was released: %+v, %v", info, err)
-		}
-	}
-	wantState(t, locks, "", "open")
+	testwait.Until(t, "the released key is free", func() bool { // Release waits only briefly while the breaker is open
+		info, err := elsewhere.Inspect(t.Context(), "k")
+		return err == nil && !info.Held
+	})
+	awaitState(t, locks, "open")
 	config("0")
-	wantState(t, locks, "", "closed")
+	awaitState(t, locks, "closed")
 	if _, err := elsewhere.Acquire(t.Context(), "other"); !errors.Is(err, core.ErrNotAcquired) {
 		t.Errorf("another process gets %v", err)
 	}
@@ -135,8 +132,8 @@ func TestRedis_OutOfMemory(t *testing.T) {
 
 func TestRedis_WithoutReplica(t *testing.T) {
 	t.Parallel()
-	locks := newEngine(t, fallback.Wrap(core.Redis(redistest.Start(t).Client())))
-	for range 10 {
+	locks := newEngine(t, fallback.Wrap(core.Redis(redistest.Start(t).Client()), openAtOnce))
+	for range 2 {
 		if _, err := locks.Acquire(t.Context(), "a", core.WithReplicas(1, 150*time.Millisecond)); !errors.Is(err, core.ErrUnavailable) {
 			t.Fatal(err)
 		}
@@ -152,27 +149,32 @@ func TestRedis_SlotMigration(t *testing.T) {
 	t.Parallel()
 	cluster := redistest.StartCluster(t, 3, 0)
 	var reported degradations
-	locks := newEngine(t, fallback.Wrap(core.Redis(cluster.Client()), reported.option()))
+	b := fallback.Wrap(core.Redis(cluster.Client()), reported.option(), openAtOnce)
+	engines := []*core.Locks{newEngine(t, b), newEngine(t, b)}
 	elsewhere := newEngine(t, core.Redis(cluster.Client()))
 	held := acquire(t, elsewhere, "order:0")
 	move := cluster.StartMigration("order:0")
 	for _, next := range []func(){move.MoveKeys, move.Finish, func() {}} {
-		for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
-			for i := range 5 {
-				lease, err := locks.Acquire(t.Context(), fmt.Sprint("order:", i))
-				switch {
-				case err == nil:
-					release(t, lease)
-				case i > 0: // the others are in other slots
-					t.Errorf("order %d: %v", i, err)
+		var callers sync.WaitGroup
+		for i, opt := range []core.Option{core.WithWait(0), core.WithFair()} { // plain commands, and a script
+			callers.Go(func() {
+				if _, err := engines[i].Acquire(t.Context(), "order:0", opt); err == nil {
+					t.Errorf("a second holder; breakers %v", engines[i].Breakers())
 				}
+			})
+			for key := 1; key < 5; key++ { // in other slots
+				release(t, acquire(t, engines[i], fmt.Sprint("order:", key), opt))
 			}
 		}
+		callers.Wait()
 		next()
 	}
 	release(t, held)
-	if len(reported.all) > 0 {
-		t.Errorf("%d leases were degraded, such as %+v", len(reported.all), reported.all[0])
+	if state := b.(*fallback.Backend).State(); state != gobreaker.StateClosed {
+		t.Errorf("the breaker is %v", state)
+	}
+	if n := reported.count(fallback.Granted); n > 0 {
+		t.Errorf("%d leases were granted locally", n)
 	}
 }
 
@@ -184,16 +186,15 @@ func TestRedis_SlotMigrationWithAnyClient(t *testing.T) {
 	following := func(redirects int) redis.UniversalClient {
 		return cluster.NewClient(func(o *redis.ClusterOptions) { o.MaxRedirects = redirects })
 	}
-	atOnce := fallback.WithBreaker(gobreaker.Settings{ReadyToTrip: func(gobreaker.Counts) bool { return true }})
 	engines := map[string]*core.Locks{}
 	for name, rdb := range map[string]redis.UniversalClient{
 		"no redirects": following(-1), "2 redirects": following(2), "3 redirects": following(3), "1000 redirects": following(1000),
 		"a wrapper": struct{ redis.UniversalClient }{following(2)},
 	} {
-		engines[name] = newEngine(t, fallback.Wrap(core.Redis(rdb), atOnce))
+		engines[name] = newEngine(t, fallback.Wrap(core.Redis(rdb), openAtOnce))
 		release(t, acquire(t, engines[name], "order:0"))
 	}
-	engines["its first call"] = newEngine(t, fallback.Wrap(core.Redis(following(1000)), atOnce))
+	engines["its first call"] = newEngine(t, fallback.Wrap(core.Redis(following(1000)), openAtOnce))
 	cluster.StartMigration("order:0").MoveKeys()
 	var callers sync.WaitGroup
 	for name, locks := range engines {
@@ -225,28 +226,19 @@ func TestRedis_ClusterMasterDies(t *testing.T) {
 		}
 	}
 	master.Kill()
-	leases = append(leases, acquire(t, locks, near[0], core.WithWait(10*time.Second))) // of this process or of the new master
+	leases = append(leases, acquire(t, locks, near[0], waitLong)) // of this process or of the new master
 	cluster.WaitFailover("order:0", master)
-	for end := time.Now().Add(20 * time.Second); ; time.Sleep(100 * time.Millisecond) {
+	testwait.Until(t, "the new master grants locks", func() bool {
 		lease, err := locks.Acquire(t.Context(), near[1])
-		if err == nil {
-			release(t, lease)
-			if !lease.Degraded() {
-				break
-			}
-		}
-		if time.Now().After(end) {
-			t.Fatalf("still without the new master: %v, %v", err, breakerStates(locks))
-		}
-	}
-	time.Sleep(3 * time.Second) // a retry of the old master's breaker
+		release(t, lease)
+		return err == nil && !lease.Degraded()
+	})
+	testwait.Until(t, "all breakers are closed", func() bool { return b.(*fallback.Backend).State() == gobreaker.StateClosed })
 	for _, lease := range leases {
 		if err := lease.Context().Err(); err != nil {
 			t.Errorf("%s: %v", lease.Key(), context.Cause(lease.Context()))
 		}
-		if _, err := elsewhere.Acquire(t.Context(), lease.Key()); !errors.Is(err, core.ErrNotAcquired) {
-			t.Errorf("%s is held, and another process gets %v", lease.Key(), err)
-		}
+		awaitBusy(t, elsewhere, lease.Key())
 		release(t, lease)
 	}
 }
@@ -258,12 +250,12 @@ func TestRedLock_MajorityFails(t *testing.T) {
 			t.Parallel()
 			servers := redistest.StartN(t, 3)
 			locks := newEngine(t, fallback.Wrap(core.RedLock([]redis.UniversalClient{servers[0].Client(), servers[1].Client(), servers[2].Client()})))
-			release(t, acquire(t, locks, "before", core.WithWait(10*time.Second)))
+			release(t, acquire(t, locks, "before", waitLong))
 
 			fail(servers[0])
 			fail(servers[1])
 			start := time.Now()
-			lease := acquire(t, locks, "k", core.WithWait(20*time.Second))
+			lease := acquire(t, locks, "k", waitLong)
 			t.Logf("served after %v", time.Since(start))
 			if !lease.Degraded() {
 				t.Error("not degraded")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // lockOnce acquires and releases key.
@@ -53,30 +54,58 @@ func TestRedis_SlowConnectionSetup(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			var all []redis.UniversalClient
-			for _, s := range redistest.StartN(t, 3) {
-				all = append(all, connect(t, s))
-			}
-			r := newEnrolled(t, Redis(all))
+			servers := redistest.StartN(t, 3)
+			newOnServers(t, servers)
 
-			var callers sync.WaitGroup
-			for i := range 8 {
-				callers.Go(func() {
-					if err := lockOnce(t.Context(), r, fmt.Sprint(i), driver.Exclusive); err != nil {
-						t.Error(err)
-					}
-				})
-			}
-			callers.Wait()
+			// The timeouts are real, so a busy machine can miss one. Each try has new connections.
+			eventually(t, func() error {
+				var all []redis.UniversalClient
+				for _, s := range servers {
+					all = append(all, connect(t, s))
+				}
+				r, prefix := newEnrolled(t, Redis(all)), driver.NewOwner()
 
-			if _, err := r.Inspect(t.Context(), driver.Key{Name: "k"}); err != nil {
-				t.Errorf("Inspect: %v", err)
-			}
-			if err := r.ForceRelease(t.Context(), driver.Key{Name: "k"}); err != nil {
-				t.Errorf("ForceRelease: %v", err)
-			}
+				errs := make([]error, 8)
+				var callers sync.WaitGroup
+				for i := range errs {
+					callers.Go(func() { errs[i] = lockOnce(t.Context(), r, fmt.Sprint(prefix, i), driver.Exclusive) })
+				}
+				callers.Wait()
+
+				key := driver.Key{Name: prefix}
+				_, err := r.Inspect(t.Context(), key)
+				return errors.Join(append(errs, err, r.ForceRelease(t.Context(), key))...)
+			})
 		})
 	}
+}
+
+func TestRedis_FailsProbeOnlyIfServerIsDown(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	node := Redis([]redis.UniversalClient{server.Client()})[0].(*redisNode)
+	await := func(what string, timeout time.Duration, want bool) {
+		testwait.Until(t, what, func() bool {
+			node.StartProbe()
+			return node.FailsProbe(timeout) == want
+		})
+	}
+
+	server.Pause()
+	sentinel := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{server.Addr()}})
+	defer sentinel.Close()
+	viaSentinel := Redis([]redis.UniversalClient{sentinel})[0].(*redisNode)
+	if viaSentinel.StartProbe(); viaSentinel.FailsProbe(0) {
+		t.Error("a hung sentinel counts as a hung master")
+	}
+	if node.StartProbe(); !node.FailsProbe(0) {
+		t.Error("a probe that is waiting does not count")
+	}
+
+	server.Resume()
+	await("the server passes a probe", 0, false)
+	server.Kill()
+	await("a refused connection counts at once", time.Hour, true)
 }
 
 // backUp does what redis-cli --rdb does to a server: it attaches as its first replica.
@@ -307,7 +336,7 @@ func TestRedis_WrappedClients(t *testing.T) {
 	for _, s := range servers[:2] {
 		s.Client().FlushAll(t.Context())
 	}
-	if err := attempt(r); !errors.Is(err, driver.ErrUnavailable) {
+	if _, err := r.Acquire(t.Context(), hold("other")); !errors.Is(err, driver.ErrUnavailable) {
 		t.Errorf("after two nodes were flushed: %v", err)
 	}
 }

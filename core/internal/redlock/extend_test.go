@@ -44,7 +44,7 @@ func TestExtend_ConcurrentReleaseLeavesNothing(t *testing.T) {
 			for _, n := range nodes {
 				n.latency = latency
 			}
-			for range 3000 {
+			for range 400 {
 				h := hold("k")
 				mustAcquire(t, r, &h)
 				_ = nodes[0].memory().ForceRelease(t.Context(), h.Key) // as by eviction

@@ -35,7 +35,7 @@ func TestFence_GrowsWithSkewedClocks(t *testing.T) {
 		onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 			nodes[0].clock = fast
 			last := int64(0)
-			for i := range 300 {
+			for i := range 60 { // each way to end a hold meets each missing node four times
 				nodes[i%5].stop()
 				process := New(r.asNodes())
 				_ = process.Check()

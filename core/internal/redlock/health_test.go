@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -64,6 +65,65 @@ func TestAcquire_OutageOnlyIfMajorityIsDown(t *testing.T) {
 					}
 					time.Sleep(3 * time.Second)
 				}
+			})
+		})
+	}
+}
+
+// probedNode is a node whose Acquire hangs. Its probes get a reply after pingTime.
+type probedNode struct {
+	Node
+	pingTime time.Duration
+	probedAt atomic.Pointer[time.Time]
+}
+
+func (p *probedNode) Acquire(context.Context, driver.Hold) (driver.Grant, error) {
+	time.Sleep(driver.TripLimit)
+	return driver.Grant{}, driver.ErrInconclusive
+}
+
+func (p *probedNode) StartProbe() {
+	now := time.Now()
+	p.probedAt.CompareAndSwap(nil, &now)
+}
+
+func (p *probedNode) FailsProbe(timeout time.Duration) bool {
+	at := p.probedAt.Load()
+	return at != nil && time.Since(*at) >= timeout && time.Since(*at) < p.pingTime
+}
+
+func TestAcquire_SilentProbesShowOutageEarly(t *testing.T) {
+	const never = time.Hour
+	for name, c := range map[string]struct {
+		distance, pingTime time.Duration
+		option             Option
+		thirdOutage        time.Duration // when a fallback's breaker would open
+	}{
+		"hung":                 {time.Millisecond, never, nil, 630 * time.Millisecond},
+		"hung and far away":    {50 * time.Millisecond, never, nil, 990 * time.Millisecond},
+		"pool exhausted":       {time.Millisecond, 10 * time.Millisecond, nil, never},
+		"far away":             {100 * time.Millisecond, 700 * time.Millisecond, WithNodeTimeout(150 * time.Millisecond), never},
+		"a very short timeout": {time.Millisecond, 200 * time.Millisecond, WithNodeTimeout(10 * time.Millisecond), never},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, nodes := newNodes(3)
+				for i := range 2 {
+					nodes[i] = &probedNode{Node: distantNode{nodes[i], c.distance}, pingTime: c.pingTime}
+				}
+				r := newEnrolled(t, nodes, c.option)
+
+				start, outages, got := time.Now(), 0, never
+				for outages < 3 && time.Since(start) < 3*time.Second {
+					if _, err := r.Acquire(t.Context(), hold(driver.NewOwner())); driver.IsOutage(err) {
+						outages, got = outages+1, time.Since(start)
+					}
+					time.Sleep(10 * time.Millisecond)
+				}
+				if got != c.thirdOutage {
+					t.Errorf("%d outages, the last after %v; want %v", outages, got, c.thirdOutage)
+				}
+				time.Sleep(10 * time.Second)
 			})
 		})
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // maxLatency is the longest time that a call takes to reach a node.
@@ -107,4 +108,28 @@ func silentMaster(t testing.TB) int {
 	}
 	t.Cleanup(func() { _ = listener.Close() })
 	return listener.Addr().(*net.TCPAddr).Port
+}
+
+// newOnServers returns a RedLock with a long node timeout, for servers that share a busy machine.
+func newOnServers(t *testing.T, servers []*redistest.Server, opts ...Option) *RedLock {
+	t.Helper()
+	return newEnrolled(t, Redis(clients(servers)), append([]Option{WithNodeTimeout(time.Second)}, opts...)...)
+}
+
+// eventually polls until try returns nil. If it never does, the test's log has its last error.
+func eventually(t *testing.T, try func() error) {
+	t.Helper()
+	var err error
+	defer func() {
+		if err != nil {
+			t.Log(err)
+		}
+	}()
+
+	testwait.Until(t, "no error", func() bool {
+		if err = try(); err != nil {
+			time.Sleep(10 * time.Millisecond) // each try is a burst of calls to the servers
+		}
+		return err == nil
+	})
 }

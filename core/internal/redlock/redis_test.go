@@ -21,24 +21,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// newOnServers returns a RedLock with a long node timeout, for servers that share a busy machine.
-func newOnServers(t *testing.T, servers []*redistest.Server, opts ...Option) *RedLock {
-	t.Helper()
-	return newEnrolled(t, Redis(clients(servers)), append([]Option{WithNodeTimeout(time.Second)}, opts...)...)
-}
-
-// eventually polls until ok returns nil.
-func eventually(t *testing.T, ok func() error) {
-	t.Helper()
-	err := ok()
-	for end := time.Now().Add(10 * time.Second); err != nil && time.Now().Before(end); err = ok() {
-		time.Sleep(10 * time.Millisecond)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // heldBy returns an error unless all servers have k in h's name.
 func heldBy(t *testing.T, servers []*redistest.Server, h driver.Hold) error {
 	for _, s := range servers {
@@ -53,6 +35,7 @@ func heldBy(t *testing.T, servers []*redistest.Server, h driver.Hold) error {
 }
 
 func TestRedis_DeadNodesReportCause(t *testing.T) {
+	t.Parallel()
 	dead := redistest.StartN(t, 3)
 	for _, s := range dead {
 		s.Kill()
@@ -66,6 +49,7 @@ func TestRedis_DeadNodesReportCause(t *testing.T) {
 
 // The servers lose their data one after another, in each possible way, while a lock is held.
 func TestRedis_RollingDataLoss(t *testing.T) {
+	t.Parallel()
 	for name, loseData := range map[string]func(t *testing.T, s *redistest.Server){
 		"restart": func(_ *testing.T, s *redistest.Server) { s.Kill(); s.Restart() },
 		"flush":   func(t *testing.T, s *redistest.Server) { s.Client().FlushAll(t.Context()) },
@@ -127,6 +111,7 @@ func TestRedis_RollingDataLoss(t *testing.T) {
 
 // A promoted replica has its master's marker, but perhaps not its latest locks.
 func TestRedis_PromotedReplicaCountsAsDataLoss(t *testing.T) {
+	t.Parallel()
 	set, others := redistest.StartSentinel(t, 1, 3), redistest.StartN(t, 2)
 	nodes := Redis(append(clients(others), set.Client()))
 	newEnrolled(t, nodes, WithNodeTimeout(time.Second))
@@ -219,6 +204,7 @@ func (p *replicatedNode) grants(rs ...*RedLock) {
 
 // The pair loses a lock that is held at it and at one other node.
 func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
+	t.Parallel()
 	for name, loseData := range map[string]func(p *replicatedNode, first, second *RedLock, hold func()){
 		// It has the new master's marker by following it.
 		"its former master, promoted again": func(p *replicatedNode, first, second *RedLock, hold func()) {
@@ -280,7 +266,11 @@ func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
 			loseData(p, first, second, func() {
 				h := p.hold("k")
 				first.nodes[2].identified.Store(false) // it is held at two nodes only
-				mustAcquire(t, first, &h)
+				eventually(t, func() error {
+					_, err := first.Acquire(t.Context(), h)
+					return err
+				})
+				p.others[0].Client().Expire(t.Context(), "k", time.Hour) // as renewals would, however slow the test is
 			})
 			if _, err := second.Acquire(t.Context(), p.hold("k")); err == nil {
 				t.Error("two holders: a server that had lost the first lock was counted")
@@ -290,9 +280,10 @@ func TestRedis_FailbackCountsAsDataLoss(t *testing.T) {
 }
 
 func TestRedis_ScriptFlushIsNoDataLoss(t *testing.T) {
+	t.Parallel()
 	servers := redistest.StartN(t, 3)
 	r := newOnServers(t, servers)
-	time.Sleep(time.Second) // so that the next call is not within minProbeInterval
+	time.Sleep(minProbeInterval) // so that the next call is not within minProbeInterval
 	for _, s := range servers {
 		s.Client().ScriptFlush(t.Context())
 	}
@@ -303,6 +294,7 @@ func TestRedis_ScriptFlushIsNoDataLoss(t *testing.T) {
 }
 
 func TestRedis_InvalidNodes(t *testing.T) {
+	t.Parallel()
 	servers := redistest.StartN(t, 3)
 	twice := clients([]*redistest.Server{servers[0], servers[1], servers[0]})
 	for name, nodes := range map[string][]redis.UniversalClient{
@@ -316,23 +308,32 @@ func TestRedis_InvalidNodes(t *testing.T) {
 		}
 	}
 
-	// A duplicate that is down passes the check, but gets no second vote when it starts.
-	servers[0].Kill()
-	r := New(Redis(twice))
-	if err := r.Check(); err != nil {
-		t.Errorf("with a server down: %v", err)
-	}
-	servers[0].Restart()
+}
+
+// A duplicate that is down passes the check, but gets no second vote when it returns.
+func TestRedis_DuplicateThatWasDown(t *testing.T) {
+	t.Parallel()
+	servers := redistest.StartN(t, 3)
+	newOnServers(t, servers) // so that no quarantine hides the second vote
+	twice := servers[0].Proxy(t)
+	twice.Refuse()
+	r := newEnrolled(t, Redis([]redis.UniversalClient{twice.NewClient(nil), servers[1].Client(), twice.NewClient(nil)}))
+
+	twice.Restore()
 	servers[1].Kill()
-	for end := time.Now().Add(3 * time.Second); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
-		if err := attempt(r); !errors.Is(err, driver.ErrUnavailable) {
-			t.Fatalf("one server of two: %v", err)
+	eventually(t, func() error {
+		if err := r.Check(); !errors.Is(err, driver.ErrInvalidOption) {
+			return fmt.Errorf("the duplicate is not detected: %w", err)
 		}
+		return nil
+	})
+	if err := attempt(r); !errors.Is(err, driver.ErrUnavailable) {
+		t.Errorf("one server of two: %v", err)
 	}
-	_ = r.Close()
 }
 
 func TestRedis_DocumentedACL(t *testing.T) {
+	t.Parallel()
 	documented := func(page, pattern string) string {
 		text, err := os.ReadFile("../../../docs/" + page)
 		match := regexp.MustCompile(pattern).FindSubmatch(text)
@@ -369,6 +370,7 @@ func TestRedis_DocumentedACL(t *testing.T) {
 }
 
 func TestRedis_LeavesKeyThatIsNoLock(t *testing.T) {
+	t.Parallel()
 	servers := redistest.StartN(t, 3)
 	r := newOnServers(t, servers)
 	for _, s := range servers[:2] {
@@ -397,6 +399,7 @@ func TestRedis_LeavesKeyThatIsNoLock(t *testing.T) {
 
 // A node that loses its data between the grant and the check does not count as holding the lock.
 func TestRedis_DataLossDuringQuarantineCheck(t *testing.T) {
+	t.Parallel()
 	server := redistest.Start(t)
 	forgets := &flushBeforeEval{server: server.Client()}
 	rdb := server.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 })
@@ -440,6 +443,7 @@ func (f *flushBeforeEval) ProcessHook(next redis.ProcessHook) redis.ProcessHook 
 
 // All nodes count up from the same token, as they do after a clock was ahead.
 func TestRedis_ReadersGetDistinctFences(t *testing.T) {
+	t.Parallel()
 	servers := redistest.StartN(t, 3)
 	ahead := time.Now().Add(time.Hour).UnixMicro()
 	var rotated []*RedLock

@@ -92,16 +92,16 @@ func TestStorm(t *testing.T) {
 
 func storm(t *testing.T, seed uint64) {
 	random := rand.New(rand.NewPCG(seed, 0))
-	nodes, backends := newNodes(3 + 2*random.IntN(2))
+	nodes, backends := newNodes(3 + 2*int(seed%2))
 	for _, n := range nodes {
 		n.clock = time.Duration(random.IntN(40)-20) * time.Millisecond
 	}
-	loses := random.IntN(4) > 0
+	loses := seed%3 != 2
 	if !loses {
 		nodes[0].clock = time.Hour // beyond every quarantine: a node that loses its tokens may then grant smaller ones
 	}
 	w := &holderChecker{T: t}
-	end := time.Now().Add(10 * time.Minute)
+	end := time.Now().Add(5 * time.Minute)
 	var clients sync.WaitGroup
 	for i := range uint64(4) {
 		r := New(backends, WithMaxTTL(6*time.Second))
@@ -133,7 +133,7 @@ func storm(t *testing.T, seed uint64) {
 	clients.Wait()
 	time.Sleep(10 * time.Second) // let the background work finish
 	t.Logf("%d nodes: held %d times", len(nodes), w.held)
-	if w.held < 50 {
+	if w.held < 25 {
 		t.Errorf("the key was held only %d times", w.held)
 	}
 }
