@@ -12,7 +12,9 @@ import (
 
 func TestConformance_InMemory(t *testing.T) {
 	_, nodes := newNodes(5)
-	drivertest.Run(t, func(t *testing.T) driver.Backend { return retriesExtend{newEnrolled(t, nodes, WithNodeTimeout(time.Second))} })
+	drivertest.Run(t, func(t *testing.T) driver.Backend {
+		return retriesExtend{newEnrolled(t, nodes, WithNodeTimeout(time.Second))}
+	})
 }
 
 func TestConformance_Redis(t *testing.T) {

@@ -164,7 +164,7 @@ func (n *node) Recall(context.Context) (Memory, error) {
 	r := n.do(func(*memory.Store) result {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		return result{memory: Memory{Server: n.server, Life: fmt.Sprint(n.server, "/", n.epoch), Enrolled: n.enrolled,
+		return result{memory: Memory{Server: n.server, Epoch: fmt.Sprint(n.server, "/", n.epoch), Enrolled: n.enrolled,
 			Quarantine: max(0, time.Until(n.quarantine)), Clock: time.Now().Add(n.clock)}}
 	})
 	return r.memory, r.err
@@ -174,7 +174,7 @@ func (n *node) Enrol(_ context.Context, seen Memory, quarantine time.Duration) e
 	return n.do(func(*memory.Store) result {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if !n.enrolled && seen.Life == fmt.Sprint(n.server, "/", n.epoch) {
+		if !n.enrolled && seen.Epoch == fmt.Sprint(n.server, "/", n.epoch) {
 			n.enrolled, n.quarantine = true, time.Now().Add(quarantine)
 		}
 		return result{}

@@ -93,7 +93,7 @@ func (n *redisNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, e
 
 	memory, err := n.Recall(ctx)
 	switch {
-	case err == nil && healthy != nil && memory.Life == healthy.epoch:
+	case err == nil && healthy != nil && memory.Epoch == healthy.epoch:
 		// The epoch was healthy before the grant and has not ended, so the node has lost nothing.
 		// Either only its replication ID changed, or a hook renamed the marker for this caller.
 		return grant, nil
@@ -116,7 +116,7 @@ func (n *redisNode) Recall(context.Context) (Memory, error) { return n.runMarker
 
 // Enrol implements [Node].
 func (n *redisNode) Enrol(_ context.Context, seen Memory, quarantine time.Duration) error {
-	_, err := n.runMarkerScript(seen.Life, quarantine)
+	_, err := n.runMarkerScript(seen.Epoch, quarantine)
 	return err
 }
 
@@ -132,7 +132,7 @@ func (n *redisNode) runMarkerScript(epoch string, quarantine time.Duration) (m M
 
 	var state string
 	var quarantineMillis, seconds, micros int64
-	if _, err = fmt.Sscan(eval.Val(), &m.Server, &m.Life, &state, &quarantineMillis, &seconds, &micros); err != nil {
+	if _, err = fmt.Sscan(eval.Val(), &m.Server, &m.Epoch, &state, &quarantineMillis, &seconds, &micros); err != nil {
 		return m, fmt.Errorf("%w: %q does not hold a RedLock marker: %w", driver.ErrConflict, markerKey, err)
 	}
 	m.Enrolled = state == "enrolled"
@@ -141,8 +141,8 @@ func (n *redisNode) runMarkerScript(epoch string, quarantine time.Duration) (m M
 
 	if m.Enrolled && m.Quarantine == 0 {
 		n.healthy.Store(&marker{
-			value:       m.Server + " " + m.Life + " " + state,
-			epoch:       m.Life,
+			value:       m.Server + " " + m.Epoch + " " + state,
+			epoch:       m.Epoch,
 			replication: "master_replid:" + m.Server + "\r",
 		})
 	}

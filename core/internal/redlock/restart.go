@@ -30,7 +30,7 @@ type Node interface {
 // Memory is the state of a node's data.
 type Memory struct {
 	Server     string        // equal for two nodes that are the same server
-	Life       string        // the epoch; it changes each time the node loses its data
+	Epoch      string        // changes each time the node loses its data
 	Enrolled   bool          // in this epoch
 	Quarantine time.Duration // the time that remains
 	Clock      time.Time
@@ -117,7 +117,7 @@ func (r *RedLock) enrolNodes(firstProbe bool) error {
 	}
 }
 
-func sameEpoch(a, b reply) bool { return a.memory.Life == b.memory.Life }
+func sameEpoch(a, b reply) bool { return a.memory.Epoch == b.memory.Epoch }
 
 // readNodes reads the state of all nodes, and returns the indexes of those that are not enrolled.
 // It returns an error if two nodes are the same server, and excludes the second from votes.

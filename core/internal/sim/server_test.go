@@ -74,7 +74,7 @@ func (s *server) replace(store *memory.Store) {
 func (s *server) memory() redlock.Memory {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return redlock.Memory{Server: s.name, Life: fmt.Sprint(s.name, s.life), Enrolled: s.enrolled,
+	return redlock.Memory{Server: s.name, Epoch: fmt.Sprint(s.name, s.life), Enrolled: s.enrolled,
 		Quarantine: max(0, time.Until(s.quarantine)), Clock: s.store.Now()}
 }
 
@@ -344,7 +344,7 @@ func (l *link) Recall(context.Context) (redlock.Memory, error) {
 // Enrol implements redlock.Node.
 func (l *link) Enrol(_ context.Context, seen redlock.Memory, quarantine time.Duration) error {
 	_, _, err := roundTrip(l, func(*memory.Store) (struct{}, error) {
-		if m := l.server.memory(); !m.Enrolled && m.Life == seen.Life {
+		if m := l.server.memory(); !m.Enrolled && m.Epoch == seen.Epoch {
 			l.server.mu.Lock()
 			l.server.enrolled, l.server.quarantine = true, time.Now().Add(quarantine)
 			l.server.mu.Unlock()
