@@ -237,48 +237,53 @@ func prefixKeys(prefix func(ctx context.Context) string) commandHook {
 	}
 }
 
-type tenantKey struct{}
-
 func TestRedis_HookPrefixesKeys(t *testing.T) {
 	t.Parallel()
-	for name, prefix := range map[string]func(context.Context) string{
-		"fixed": func(context.Context) string { return "a:" },
-		"from the context": func(ctx context.Context) string {
+	servers := redistest.StartN(t, 3)
+	all := clients(servers)
+	for _, rdb := range all {
+		rdb.AddHook(prefixKeys(func(context.Context) string { return "a:" }))
+	}
+	r := newEnrolled(t, Redis(all), WithNodeTimeout(time.Second))
+
+	if err := lockOnce(t.Context(), r, "k", driver.Shared); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := r.Acquire(t.Context(), hold("held")); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range servers {
+		rdb := s.Client()
+		eventually(t, func() error { return rdb.Get(t.Context(), "a:held").Err() })
+		if rdb.Exists(t.Context(), "held").Val() != 0 {
+			t.Error("the lock is also stored without the prefix")
+		}
+	}
+
+	// Data loss is still detected.
+	for _, s := range servers[:2] {
+		s.Client().FlushAll(t.Context())
+	}
+	if _, err := r.Acquire(t.Context(), hold("other")); !errors.Is(err, driver.ErrUnavailable) {
+		t.Errorf("after two nodes were flushed: %v", err)
+	}
+}
+
+type tenantKey struct{}
+
+func TestRedis_HookThatReadsContextIsRefused(t *testing.T) {
+	t.Parallel()
+	all := clients(redistest.StartN(t, 3))
+	for _, rdb := range all {
+		rdb.AddHook(prefixKeys(func(ctx context.Context) string {
 			tenant, _ := ctx.Value(tenantKey{}).(string)
 			return tenant
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			servers := redistest.StartN(t, 3)
-			all := clients(servers)
-			for _, rdb := range all {
-				rdb.AddHook(prefixKeys(prefix))
-			}
-			r := newEnrolled(t, Redis(all), WithNodeTimeout(time.Second))
-			ctx := context.WithValue(t.Context(), tenantKey{}, "a:")
+		}))
+	}
+	r := newEnrolled(t, Redis(all), WithNodeTimeout(time.Second))
 
-			if err := lockOnce(ctx, r, "k", driver.Shared); err != nil {
-				t.Fatal(err)
-			}
-			if _, err := r.Acquire(ctx, hold("held")); err != nil {
-				t.Fatal(err)
-			}
-			for _, s := range servers {
-				rdb := s.Client()
-				eventually(t, func() error { return rdb.Get(t.Context(), "a:held").Err() })
-				if rdb.Exists(t.Context(), "held").Val() != 0 {
-					t.Error("the lock is also stored without the prefix")
-				}
-			}
-
-			// Data loss is still detected.
-			for _, s := range servers[:2] {
-				s.Client().FlushAll(t.Context())
-			}
-			if _, err := r.Acquire(ctx, hold("other")); !errors.Is(err, driver.ErrUnavailable) {
-				t.Errorf("after two nodes were flushed: %v", err)
-			}
-		})
+	if _, err := r.Acquire(context.WithValue(t.Context(), tenantKey{}, "a:"), hold("k")); !errors.Is(err, driver.ErrInvalidOption) {
+		t.Errorf("got %v", err)
 	}
 }
 

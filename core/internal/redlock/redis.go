@@ -95,7 +95,7 @@ func (n *redisNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, e
 	switch {
 	case err == nil && healthy != nil && memory.Epoch == healthy.epoch:
 		// The epoch was healthy before the grant and has not ended, so the node has lost nothing.
-		// Either only its replication ID changed, or a hook renamed the marker for this caller.
+		// Either only its replication ID changed, or a hook renames the marker only in scripts.
 		return grant, nil
 	case memory.Enrolled && memory.Quarantine > 0:
 		return grant, &driver.QuarantineError{RetryAfter: memory.Quarantine}
@@ -122,8 +122,6 @@ func (n *redisNode) Enrol(_ context.Context, seen Memory, quarantine time.Durati
 
 // runMarkerScript returns the node's state. It first enrols the node if it is in the given epoch.
 func (n *redisNode) runMarkerScript(epoch string, quarantine time.Duration) (m Memory, err error) {
-	// A node has one marker. A hook that prefixes keys by a tenant in the caller's context must not
-	// give each tenant its own, which no probe would enrol.
 	ctx := context.Background()
 	eval := redis.NewStringCmd(ctx, "EVAL", markerScript, 2, markerKey, quarantineKey, rand.Text(), epoch, quarantine.Milliseconds())
 	if err = n.markers.Do(ctx, eval); err != nil {
