@@ -186,7 +186,7 @@ func (w *waiter) enter() transition {
 
 	// A newcomer with a short wait must not sit out a long backoff if the backend has recovered.
 	if errors.Is(ks.lastFailure, ErrUnavailable) {
-		ks.pollWithinLocked(minOutageBackoff)
+		ks.pollWithinLocked(firstPollInOutage)
 	}
 	w.parkLocked(0)
 	return transition{step: stepSleep}

@@ -14,9 +14,10 @@ import (
 )
 
 const (
-	// The bounds of Lead's backoff after Acquire has failed.
+	// The bounds of Lead's backoff after Acquire has failed. There may be no leader meanwhile, so a
+	// standby retries about as often as a waiter polls.
 	minCampaignBackoff = 100 * time.Millisecond
-	maxCampaignBackoff = 10 * time.Second
+	maxCampaignBackoff = 2 * time.Second
 
 	// The bounds of Lead's backoff after the leader's function has failed.
 	minRestartBackoff = time.Second
@@ -41,7 +42,7 @@ const (
 //   - [ErrClosed] as soon as the engine is closed and fn has returned.
 //   - [ErrInvalidKey], [ErrInvalidOption], [ErrConflict] or [ErrNoLocker] at once.
 //   - [ErrDenied] if the backend denies the very first attempt, or all attempts for a minute.
-//     Shorter periods, as during a rotation of credentials, are logged and retried.
+//     Shorter periods, as during a rotation of credentials, are logged and retried every 1 to 2 s.
 //
 // While the backend is unavailable, Lead retries without a limit. If fn returns an error, Lead
 // releases the key and stands by again after a backoff that grows from 1 s to 1 min; wrap fn to log
@@ -171,8 +172,8 @@ func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, firs
 		c.campaignBackoff.reset()
 
 		guard := usercode.Guard{Logger: cmp.Or(c.logger, slog.Default())}
-		guard.Call("logger", func() {
-			guard.Logger.WarnContext(ctx, "latchkit: leader election was denied access and retries for a minute",
+		guard.Log(func(logger *slog.Logger) {
+			logger.WarnContext(ctx, "latchkit: leader election was denied access and retries for a minute",
 				keyAttr(c.key), "error", err, "next", "check the Redis credentials and ACL")
 		})
 	}

@@ -80,3 +80,59 @@ func TestLead_CloseDuringBackoff(t *testing.T) {
 		}
 	})
 }
+
+func TestLead_ResumesSoonAfterCredentialsAreFixed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for outage := 30 * time.Second; outage < 50*time.Second; outage += time.Second {
+			backend := core.Local()
+			leader := acquire(t, newLocks(t, backend), "job")
+			time.AfterFunc(10*time.Second, func() { release(t, leader) })
+			standby := newLocks(t, deniedBetween(backend, time.Second, outage), logTo(func([]byte) {}))
+
+			fixed := time.Now().Add(outage)
+			must(t, core.Lead(t.Context(), standby, "job", func(context.Context) error { return nil }))
+			if late := time.Since(fixed); late < 0 || late > 2*time.Second {
+				t.Errorf("led %v after the credentials were fixed", late)
+			}
+		}
+	})
+}
+
+// Lead logs that it was denied, and its Release logs that the first lease was lost.
+func TestLead_FaultyLogger(t *testing.T) {
+	for name, handler := range map[string]handlerFunc{
+		"blocks": func() { time.Sleep(time.Hour) },
+		"panics": func() { panic("a bug in the logger") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				defer time.Sleep(3 * time.Hour) // until the logger has returned
+				backend := core.Local()
+				leader := acquire(t, newLocks(t, backend), "job")
+				time.AfterFunc(5*time.Second, func() { release(t, leader) })
+				logger := slog.New(handler)
+				standby := newLocks(t, deniedBetween(backend, time.Second, 10*time.Second), core.WithLogger(logger))
+
+				began, runs := time.Now(), 0
+				err := core.Lead(t.Context(), standby, "job", func(ctx context.Context) error {
+					if runs++; runs == 1 {
+						return backend.(driver.Inspector).ForceRelease(ctx, driver.Key{Name: "job"})
+					}
+					return nil
+				})
+				if took := time.Since(began); err != nil || runs != 2 || took > 15*time.Second {
+					t.Errorf("%d runs in %v, and %v", runs, took, err)
+				}
+			})
+		})
+	}
+}
+
+// handlerFunc is a log handler that calls a function for each record. Unlike slog's own handlers
+// it has no mutex, on which synctest could not wait.
+type handlerFunc func()
+
+func (handlerFunc) Enabled(context.Context, slog.Level) bool    { return true }
+func (f handlerFunc) Handle(context.Context, slog.Record) error { f(); return nil }
+func (f handlerFunc) WithAttrs([]slog.Attr) slog.Handler        { return f }
+func (f handlerFunc) WithGroup(string) slog.Handler             { return f }

@@ -76,7 +76,9 @@ func (locks *Locks) logResultDroppedLocked(key string, size int) {
 
 func (locks *Locks) warnLocked(message string, attrs ...slog.Attr) {
 	locks.notifyLocked("logger", func() {
-		locks.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, message, attrs...)
+		locks.guard.Log(func(logger *slog.Logger) {
+			logger.LogAttrs(context.Background(), slog.LevelWarn, message, attrs...)
+		})
 	})
 }
 

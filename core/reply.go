@@ -173,7 +173,7 @@ func (w *waiter) moveToBackLocked() {
 	if ks.queue.first() == w {
 		return
 	}
-	ks.pollWithinLocked(minOutageBackoff) // the new first waiter has not failed yet
+	ks.pollWithinLocked(firstPollInOutage)
 
 	// Its place in the backend's queue would block them too.
 	if !w.Fair && w.Turn != "" {

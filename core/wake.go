@@ -298,9 +298,13 @@ const (
 	// The backoff while the backend is unavailable starts at minOutageBackoff and doubles. It stops
 	// at usualOutageBackoff, or later, up to maxOutageBackoff, if many keys and waiters share the
 	// backend. A reconnecting backend wakes all waiters, so a long backoff rarely delays recovery.
-	minOutageBackoff   = 125 * time.Millisecond
+	// Half of minOutageBackoff exceeds the 100 ms in which a fallback counts failures as one.
+	minOutageBackoff   = 250 * time.Millisecond
 	usualOutageBackoff = time.Second
 	maxOutageBackoff   = 5 * time.Second
+
+	// firstPollInOutage is how soon a waiter that has not failed yet gets an attempt.
+	firstPollInOutage = 125 * time.Millisecond
 
 	// retrySpacing is the time that each retrying key or cleanup adds to the backoff of all. It keeps
 	// the total near 2,000 calls a second.

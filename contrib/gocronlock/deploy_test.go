@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -83,33 +84,44 @@ func TestElector_FirstStart(t *testing.T) {
 	}
 }
 
-// The leader gets SIGTERM one second into a run that outlasts several ticks of the standby.
+// The leader gets SIGTERM one second into a run of ten minutes, and closes its engine after that run.
 func TestElector_RollingRestart(t *testing.T) {
-	for name, c := range map[string]struct{ runTime, takeOver time.Duration }{
-		"as elector": {runTime: 45 * time.Second, takeOver: 71 * time.Second},
-		"as locker":  {runTime: 605 * time.Second, takeOver: 615 * time.Second},
-	} {
+	for name, option := range electorOptions {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				f := fleet{t: t, runTime: c.runTime}
+				logged := logtest.Capture(t)
+				f := fleet{t: t, runTime: 605 * time.Second}
 				backend := core.Local()
 				launch := func(ctx context.Context, n int) machine {
 					return f.launch(n, backend, gocron.DurationJob(10*time.Second), func(locks *core.Locks) gocron.SchedulerOption {
-						return electorOptions[name](gocronlock.NewElector(ctx, locks, "leader"))
+						return option(gocronlock.NewElector(ctx, locks, "leader"))
 					}, gocron.WithSingletonMode(gocron.LimitModeReschedule))
 				}
 
 				ctx, sigterm := context.WithCancel(t.Context())
-				defer f.stop(launch(ctx, 1))
+				leader := launch(ctx, 1)
+				defer f.stop(leader)
 				time.Sleep(time.Second)
 				defer f.stop(launch(t.Context(), 2))
 				time.Sleep(10 * time.Second)
 				sigterm()
-				time.Sleep(c.takeOver)
+				time.Sleep(f.runTime)
+
+				// As a locker it has seen the end of the run, and has stepped down by itself.
+				needsClose := name == "as elector"
+				if needsClose {
+					if err := leader.locks.Close(t.Context()); err != nil {
+						t.Error(err)
+					}
+				}
+				time.Sleep(10 * time.Second)
 
 				// fleet.work fails the test if the runs overlap.
 				if runs := f.runs(); len(runs) != 2 || runs[0].machine != 1 || runs[1].machine != 2 {
 					t.Errorf("got runs %v, want one on each machine", runs)
+				}
+				if warned := strings.Contains(logged.String(), "until the engine is closed"); warned != needsClose {
+					t.Errorf("the log is %q", logged)
 				}
 			})
 		})
@@ -171,6 +183,45 @@ func TestElector_StaleCredentials(t *testing.T) {
 			t.Errorf("logged %d times, want once:\n%s", n, logged)
 		}
 	})
+}
+
+// A faultyHandler is a log handler that calls fault for each record.
+type faultyHandler struct {
+	slog.Handler
+	fault func()
+}
+
+func (h faultyHandler) Handle(context.Context, slog.Record) error {
+	h.fault()
+	return nil
+}
+
+func TestElector_FaultyLogger(t *testing.T) {
+	for name, fault := range map[string]func(){
+		"blocks": func() { time.Sleep(time.Hour) },
+		"panics": func() { panic("a bug in the logger") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				defer time.Sleep(time.Hour) // until the logger has returned
+				logtest.Capture(t)          // restores the default logger
+				slog.SetDefault(slog.New(faultyHandler{slog.Default().Handler(), fault}))
+
+				start := time.Now()
+				locks, err := core.New(remoteBackend{core.Local(), func() bool { return time.Since(start) < 3*time.Second }})
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer locks.Close(t.Context())
+				elector := gocronlock.NewElector(t.Context(), locks, "leader")
+
+				time.Sleep(5 * time.Second)
+				if err := elector.IsLeader(t.Context()); err != nil {
+					t.Errorf("with valid credentials again: %v", err)
+				}
+			})
+		})
+	}
 }
 
 // A lateLocker delays some runs, as a busy scheduler or a paused machine does.

@@ -22,9 +22,9 @@ const (
 	// headStart lets a standby go first after this machine has lost the leadership.
 	headStart = 100 * time.Millisecond
 
-	// drainTimeout is how long a stopping leader keeps the key for runs whose end it cannot see.
-	// It is longer than gocron's default stop timeout and Kubernetes' default grace period.
-	drainTimeout = time.Minute
+	// drainWarningDelay is how long a stopped leader waits for Close before it logs that it does. It
+	// is longer than gocron's default stop timeout and Kubernetes' default grace period.
+	drainWarningDelay = time.Minute
 )
 
 // ErrNotLeader is returned by an [Elector] while another machine is the leader, or none is.
@@ -36,8 +36,9 @@ var ErrNotLeader = errors.New("gocronlock: not the leader")
 //   - With [gocron.WithDistributedLocker], gocron reports the end of each run. The leader keeps the
 //     key until its last run has returned, and no longer. Prefer this. A job with a locker of its own
 //     ([gocron.WithDistributedJobLocker]) bypasses the Elector.
-//   - With [gocron.WithDistributedElector], gocron reports nothing. The leader keeps the key until
-//     the engine is closed, but for at most a minute. Close the engine after the scheduler's Shutdown.
+//   - With [gocron.WithDistributedElector], gocron reports nothing. A leader that has allowed a run
+//     keeps the key until the engine is closed or the process exits, and no machine runs jobs
+//     meanwhile. Close the engine after the scheduler's Shutdown.
 type Elector struct {
 	firstResult chan struct{} // closed when the first attempt has succeeded or failed
 	firstOnce   sync.Once
@@ -173,13 +174,13 @@ func (e *Elector) campaign(locks core.Locker, key string, opts []core.Option) er
 
 	return core.Do(ctx, locks, key, func(lease context.Context) error {
 		detach()
-		e.lead(lease)
+		e.lead(lease, key)
 		return nil
 	}, opts...)
 }
 
 // lead admits runs until the lease ends or the Elector is stopped, and then waits for them.
-func (e *Elector) lead(lease context.Context) {
+func (e *Elector) lead(lease context.Context, key string) {
 	t := &term{lease: lease}
 	e.mu.Lock()
 	e.current, e.lastErr = t, nil
@@ -199,11 +200,19 @@ func (e *Elector) lead(lease context.Context) {
 	// Releasing now would let the next leader start a job that is still running here.
 	t.runs.Wait()
 	if hasUntrackedRuns {
-		select {
-		case <-lease.Done():
-		case <-time.After(drainTimeout):
-		}
+		awaitClose(lease, key)
 	}
+}
+
+// awaitClose keeps the key until its lease ends. No time limit would be safe, because a run whose
+// end is not reported may take any time.
+func awaitClose(lease context.Context, key string) {
+	warning := time.AfterFunc(drainWarningDelay, func() {
+		logLine(slog.LevelWarn, "gocronlock: the stopped leader keeps the key until the engine is closed, and no machine starts jobs",
+			"key", key, "next", "call Locks.Close after the scheduler's Shutdown, or pass the Elector to WithDistributedLocker")
+	})
+	defer warning.Stop()
+	<-lease.Done()
 }
 
 func (e *Elector) reportFirst() { e.firstOnce.Do(func() { close(e.firstResult) }) }
@@ -216,18 +225,19 @@ func (e *Elector) recordResult(key string, err error) {
 	e.mu.Unlock()
 	e.reportFirst()
 
-	guard := usercode.Guard{Logger: slog.Default()}
-	guard.Call("logger", func() { logResult(key, err, failedBefore) })
-}
-
-func logResult(key string, err error, failedBefore bool) {
 	switch {
 	case err == nil, errors.Is(err, core.ErrClosed):
 	case isPermanent(err):
-		slog.Error("gocronlock: leader election has ended; this machine runs no jobs", "key", key, "error", err)
+		logLine(slog.LevelError, "gocronlock: leader election has ended; this machine runs no jobs", "key", key, "error", err)
 	case !failedBefore:
-		slog.Warn("gocronlock: leader election failed and is retried every second", "key", key, "error", err)
+		logLine(slog.LevelWarn, "gocronlock: leader election failed and is retried every second", "key", key, "error", err)
 	}
+}
+
+// logLine writes to the default logger, which must not stop the election by blocking or panicking.
+func logLine(level slog.Level, message string, args ...any) {
+	guard := usercode.Guard{Logger: slog.Default()}
+	guard.Log(func(logger *slog.Logger) { logger.Log(context.Background(), level, message, args...) })
 }
 
 // isPermanent reports whether no later attempt can succeed.

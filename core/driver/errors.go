@@ -32,7 +32,7 @@ var (
 	ErrGone = fmt.Errorf("%w: its key is gone", ErrLost)
 
 	// ErrTaken is an ErrLost for a key that another owner holds.
-	ErrTaken = fmt.Errorf("%w: somebody else has its key", ErrLost)
+	ErrTaken = fmt.Errorf("%w: another holder has its key", ErrLost)
 
 	// ErrConflict means that the value stored at the key is not a lock. The value is not changed.
 	ErrConflict = errors.New("latchkit: key holds something that is not a lock")
