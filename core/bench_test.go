@@ -2,14 +2,17 @@ package core_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
+	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -32,6 +35,20 @@ var scaleWorkloads = []struct {
 	}},
 	{"fair-permits", func(b *testing.B, locks *core.Locks, n int) time.Duration {
 		return drainQueue(b, locks, n, core.WithLimit(4), core.WithFair())
+	}},
+	{"joined", func(b *testing.B, locks *core.Locks, n int) time.Duration {
+		exporter := acquire(b, locks, "k")
+		defer release(b, exporter)
+		ctx := contextWithToken(b, export(b, exporter))
+		return timed(func() {
+			leases := make([]*core.Lease, n)
+			for i := range leases {
+				var err error
+				leases[i], err = locks.Acquire(ctx, "k")
+				must(b, err)
+			}
+			releaseAll(b, leases)
+		})
 	}},
 	{"AcquireAll", func(b *testing.B, locks *core.Locks, n int) time.Duration {
 		keys := make([]string, n)
@@ -58,24 +75,67 @@ func BenchmarkScale(b *testing.B) {
 
 			for _, workload := range scaleWorkloads {
 				b.Run(workload.name, func(b *testing.B) {
-					measure := func(n int) time.Duration {
+					compareScales(b, func(n int) time.Duration {
 						locks := newLocks(b, backend, core.WithTTL(10*time.Minute), core.WithLogger(slog.New(slog.DiscardHandler)))
 						defer locks.Close(b.Context())
 						runtime.GC()
-						return workload.run(b, locks, n) / time.Duration(n)
-					}
-
-					var small, large time.Duration
-					for range b.N {
-						small += measure(1000)
-						large += measure(10_000)
-					}
-					b.ReportMetric(float64(large)/float64(b.N), "ns/op")
-					b.ReportMetric(float64(large)/float64(small), "10k/1k")
+						return workload.run(b, locks, n)
+					})
 				})
 			}
 		})
 	}
+}
+
+// BenchmarkScaleCompletions is BenchmarkScale for the results of one key that an outage keeps from
+// being stored. The backend reports each as lost, and a caller tries the key after each report.
+func BenchmarkScaleCompletions(b *testing.B) {
+	compareScales(b, func(n int) time.Duration {
+		recovered := make(chan struct{})
+		var releases sync.WaitGroup
+		backend := &reporterBackend{Backend: hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
+			if call == "release" {
+				releases.Done()
+				<-recovered
+			}
+			return nil
+		}}}
+		locks := newLocks(b, backend, core.WithTTL(10*time.Minute))
+
+		leases := holdMany(b, locks, n, core.WithShared())
+		releases.Add(n)
+		var completed sync.WaitGroup
+		for _, lease := range leases {
+			completed.Go(func() { _ = lease.ReleaseAfter(b.Context(), time.Hour) })
+		}
+		releases.Wait()
+		defer completed.Wait()
+		defer close(recovered)
+
+		runtime.GC()
+		return timed(func() {
+			for _, lease := range slices.Backward(leases[1:]) {
+				backend.notify(driver.Lost{Key: driver.Key{Name: "k"}, Owner: lease.Owner(), Err: driver.ErrTaken})
+				if _, err := locks.Acquire(b.Context(), "k"); !errors.Is(err, core.ErrNotAcquired) {
+					b.Fatal("the key is not completed:", err)
+				}
+			}
+		})
+	})
+}
+
+// compareScales reports the time of one operation among 10,000, and its ratio to that among 1,000.
+// Both sizes perform the same number of operations, so that both include garbage collections.
+func compareScales(b *testing.B, measure func(n int) time.Duration) {
+	var small, large time.Duration
+	for range b.N {
+		for range 10 {
+			small += measure(1000)
+		}
+		large += measure(10_000)
+	}
+	b.ReportMetric(float64(large)/float64(b.N)/10_000, "ns/op")
+	b.ReportMetric(float64(large)/float64(small), "10k/1k")
 }
 
 func timed(fn func()) time.Duration {

@@ -40,14 +40,36 @@ func (ks *keyState) addCompletionLocked(h *hold) *completion {
 		repeated: h.grant.Repeated,
 		trace:    h.trace,
 	}
+	ks.openCompletions++
 	ks.completions.pushBack(&c.node, c)
+	if ks.byOwner != nil {
+		ks.byOwner[h.Owner] = c
+	}
 	return c
 }
 
-func (c *completion) removeLocked() { c.key.completions.remove(&c.node) }
+// removeLocked removes a completion that needs no more backend calls.
+func (c *completion) removeLocked() {
+	c.unlistLocked()
+	c.key.openCompletions--
+}
+
+// unlistLocked hides the completion from callers of the key.
+func (c *completion) unlistLocked() {
+	if c.node.isLinked() {
+		c.key.completions.remove(&c.node)
+		delete(c.key.byOwner, c.hold.Owner)
+	}
+}
 
 // cancelLocked ends the completion early. Its next try frees the key instead of storing the result.
-func (c *completion) cancelLocked() { c.until = time.Now() }
+func (c *completion) cancelLocked() {
+	c.until = time.Now()
+	c.unlistLocked()
+}
+
+// loseLocked implements owned. The work is over, so there is no loss to report.
+func (c *completion) loseLocked(string, error) { c.cancelLocked() }
 
 // refusal returns the error for a caller of the completed key. Acquire copies the result later.
 func (c *completion) refusal() *NotAcquiredError {

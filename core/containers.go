@@ -17,7 +17,8 @@ type listNode[T any] struct {
 	element    *T
 }
 
-func (l *list[T]) empty() bool { return l.head == nil }
+// isLinked reports whether n is in a list.
+func (n *listNode[T]) isLinked() bool { return n.element != nil }
 
 // front returns the first element, or nil.
 func (l *list[T]) front() *T {
@@ -25,6 +26,14 @@ func (l *list[T]) front() *T {
 		return nil
 	}
 	return l.head.element
+}
+
+// back returns the last element, or nil.
+func (l *list[T]) back() *T {
+	if l.tail == nil {
+		return nil
+	}
+	return l.tail.element
 }
 
 func (l *list[T]) pushBack(n *listNode[T], element *T) {
@@ -57,15 +66,6 @@ func (l *list[T]) all() iter.Seq[*T] {
 	return func(yield func(*T) bool) {
 		for n := l.head; n != nil && yield(n.element); {
 			n = n.next
-		}
-	}
-}
-
-// backward iterates from back to front. The loop must not change the list.
-func (l *list[T]) backward() iter.Seq[*T] {
-	return func(yield func(*T) bool) {
-		for n := l.tail; n != nil && yield(n.element); {
-			n = n.prev
 		}
 	}
 }

@@ -71,8 +71,8 @@ func (ks *keyState) addHoldLocked(w *waiter, grant driver.Grant) *Lease {
 	if h.Kind == Exclusive {
 		ks.exclusiveHolds++
 	}
-	if ks.holdsByOwner != nil {
-		ks.holdsByOwner[h.Owner] = h
+	if ks.byOwner != nil {
+		ks.byOwner[h.Owner] = h
 	}
 
 	lease := h.beginLocked(w, now)
@@ -86,6 +86,15 @@ func (ks *keyState) addHoldLocked(w *waiter, grant driver.Grant) *Lease {
 func (ks *keyState) loseConflictingLocked(h *hold) {
 	// Readers and permits conflict only with an exclusive hold, so they usually skip the scan.
 	if h.grant.Open || len(ks.holds) == 1 || ks.exclusiveHolds == 0 {
+		return
+	}
+
+	// A hold that joins one of the others conflicts with nothing that the other has not ended already.
+	peer := ks.holds[0]
+	if peer == h {
+		peer = ks.holds[1]
+	}
+	if !peer.grant.Open && h.mayHaveJoined(peer) {
 		return
 	}
 
@@ -106,15 +115,16 @@ func (ks *keyState) loseConflictingLocked(h *hold) {
 
 // conflictsWith reports whether the backend could not have granted h while other existed.
 func (h *hold) conflictsWith(other *hold) bool {
-	switch {
-	case other.grant.Open:
+	if other.grant.Open || h.mayHaveJoined(other) {
 		return false
-	case h.Join != "" && (h.Fence == other.Fence || h.Fence == 0):
-		// Both belong to the same exported hold, or without tokens there is no way to tell.
-		return false
-	default:
-		return h.Kind == Exclusive || other.Kind == Exclusive
 	}
+	return h.Kind == Exclusive || other.Kind == Exclusive
+}
+
+// mayHaveJoined reports whether h has joined the exported hold that other belongs to. Without
+// fencing tokens there is no way to tell, and it assumes so.
+func (h *hold) mayHaveJoined(other *hold) bool {
+	return h.Join != "" && (h.Fence == other.Fence || h.Fence == 0)
 }
 
 // updateBlockerLocked records whether the hold excludes all other callers of this process.
@@ -214,7 +224,7 @@ func (h *hold) detachLocked() {
 	ks := h.key
 	ks.locks.schedule.Remove(h)
 	ks.holds.remove(h)
-	delete(ks.holdsByOwner, h.Owner)
+	delete(ks.byOwner, h.Owner)
 	if h.Kind == Exclusive {
 		ks.exclusiveHolds--
 	}

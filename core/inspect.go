@@ -90,7 +90,7 @@ func (locks *Locks) verifyHoldsAfterForce(key driver.Key) {
 	locks.mu.Lock()
 	if ks := locks.keys[key]; ks != nil {
 		ks.generations.forces++
-		for c := range ks.completions.all() {
+		for c := ks.completions.front(); c != nil; c = ks.completions.front() {
 			c.cancelLocked()
 		}
 		holds = slices.Clone(ks.holds)

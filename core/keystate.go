@@ -24,12 +24,13 @@ type keyState struct {
 	locks *Locks
 	key   driver.Key
 
-	holds          minHeap[*hold]   // earliest deadline first
-	firstHold      [1]*hold         // backs holds, to save an allocation
-	holdsByOwner   map[string]*hold // built when it is first needed
-	blocker        *hold            // the hold that excludes all other local callers, or nil
-	completions    list[completion] // oldest first
-	exclusiveHolds int32            // the number of holds whose Kind is Exclusive
+	holds           minHeap[*hold]   // earliest deadline first
+	firstHold       [1]*hold         // backs holds, to save an allocation
+	blocker         *hold            // the hold that excludes all other local callers, or nil
+	completions     list[completion] // oldest first; one that has ended may be unlisted early
+	byOwner         map[string]owned // holds and listed completions; built when it is first needed
+	exclusiveHolds  int32            // the number of holds whose Kind is Exclusive
+	openCompletions int32            // the completions that are not finished, listed or not
 
 	queue           waitQueue
 	generations     generations
@@ -81,7 +82,7 @@ func (ks *keyState) removeIfIdleLocked() {
 	ks.unwatchLocked()
 	ks.locks.schedule.Remove(ks)
 
-	hasHolder := len(ks.holds) > 0 || !ks.completions.empty()
+	hasHolder := len(ks.holds) > 0 || ks.openCompletions > 0
 	hasCalls := ks.callsInFlight > 0 || ks.watchCalls > 0 || len(ks.untriedCleanups) > 0
 	if !hasHolder && !hasCalls && ks.locks.keys[ks.key] == ks {
 		ks.locks.deleteKeyLocked(ks.key)
@@ -130,30 +131,34 @@ func (ks *keyState) localRefusalLocked() *NotAcquiredError {
 
 // activeCompletionLocked returns the newest completion that has not expired, or nil.
 func (ks *keyState) activeCompletionLocked() *completion {
-	for c := range ks.completions.backward() {
-		if time.Until(c.until) > 0 {
+	for {
+		c := ks.completions.back()
+		if c == nil || time.Until(c.until) > 0 {
 			return c
 		}
+		c.unlistLocked() // so that the next caller need not pass it again
 	}
-	return nil
+}
+
+// owned is what an owner token stands for in this process: a hold, and later perhaps a completion.
+type owned interface {
+	loseLocked(reason string, cause error)
 }
 
 // loseOwnerLocked ends the hold or completion that the backend has reported as lost.
 func (ks *keyState) loseOwnerLocked(lost driver.Lost) {
-	for c := range ks.completions.all() {
-		if c.hold.Owner == lost.Owner {
-			c.cancelLocked()
+	if ks.byOwner == nil {
+		ks.byOwner = make(map[string]owned, len(ks.holds))
+		for _, h := range ks.holds {
+			ks.byOwner[h.Owner] = h
+		}
+		for c := range ks.completions.all() {
+			ks.byOwner[c.hold.Owner] = c
 		}
 	}
 
-	if ks.holdsByOwner == nil {
-		ks.holdsByOwner = make(map[string]*hold, len(ks.holds))
-		for _, h := range ks.holds {
-			ks.holdsByOwner[h.Owner] = h
-		}
-	}
-	if h := ks.holdsByOwner[lost.Owner]; h != nil {
-		h.loseLocked(lost.Reason, lost.Err)
+	if target := ks.byOwner[lost.Owner]; target != nil {
+		target.loseLocked(lost.Reason, lost.Err)
 	}
 }
 
