@@ -173,7 +173,11 @@ func exchange(ctx context.Context, client redis.UniversalClient, commands []redi
 	}()
 
 	if len(commands) == 1 {
-		if err = client.Process(ctx, commands[0]); isReply(err) {
+		// An asynchronous AutoPipeliner returns at once, and waits for the reply in Err.
+		if err = client.Process(ctx, commands[0]); err == nil {
+			err = commands[0].Err()
+		}
+		if isReply(err) {
 			return nil
 		}
 		return err

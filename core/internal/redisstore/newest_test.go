@@ -1,8 +1,11 @@
 //go:build goredis_newest
 
+// These clients do not exist in older versions of go-redis, so only make newest compiles this file.
+
 package redisstore_test
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/redis/go-redis/v9"
@@ -12,7 +15,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// The type exists since go-redis 9.24, so only make newest compiles this file.
 func TestCheck_RefusesMultiDBClient(t *testing.T) {
 	t.Parallel()
 	var databases []redis.MultiDBClientConfig
@@ -30,4 +32,24 @@ func TestCheck_RefusesMultiDBClient(t *testing.T) {
 		want(t, err, driver.ErrInvalidOption)
 		wantText(t, err, "independent databases")
 	}
+}
+
+// Its Process returns before the command is sent. A call that gets no reply may still be executed,
+// so it must not be reported as unsent.
+func TestClient_AsyncAutoPipeliner(t *testing.T) {
+	t.Parallel()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		server := redistest.Start(t)
+		pipeliner, err := server.Client().AsyncAutoPipeline()
+		must(t, err)
+		store := open(t, pipeliner)
+		warm(t, store)
+
+		server.Pause()
+		defer server.Resume()
+		within(t, driver.TripLimit+noTimeout, func() { _, err = store.Acquire(t.Context(), waiting(hold("k"))) })
+		if !driver.IsOutage(err) || errors.Is(err, driver.ErrUnsent) {
+			t.Errorf("got %v, want an outage after the command was sent", err)
+		}
+	})
 }
