@@ -55,7 +55,7 @@ func TestOutage_WaitersOutlastIt(t *testing.T) {
 				startWaiters()
 				time.Sleep(driver.TripLimit + 500*time.Millisecond)
 				if n := served.Load(); n > 0 {
-					t.Errorf("%d acquired during the outage", n)
+					redistest.Strict(t).Errorf("%d acquired during the outage", n)
 				}
 				outage.end(server)
 				back := time.Now()

@@ -47,7 +47,7 @@ func TestSentinel_FailoverLosesLock(t *testing.T) {
 			return err == nil
 		})
 		if next.Fence() <= lease.Fence() {
-			t.Errorf("fence %d after %d", next.Fence(), lease.Fence())
+			redistest.Strict(t).Errorf("fence %d after %d", next.Fence(), lease.Fence())
 		}
 		select {
 		case <-lease.Context().Done():
@@ -74,7 +74,8 @@ func TestSentinel_FailoverKeepsReplicatedLock(t *testing.T) {
 		eventually(t, 10*time.Second, "a reply from the new master", func() bool {
 			_, err := other.Acquire(ctx, "k")
 			if err == nil {
-				t.Fatal("two holders")
+				redistest.Strict(t).Error("two holders")
+				t.FailNow()
 			}
 			return errors.Is(err, core.ErrNotAcquired)
 		})
@@ -86,7 +87,7 @@ func TestSentinel_FailoverKeepsReplicatedLock(t *testing.T) {
 			next, err := other.Acquire(ctx, "k", core.WithWait(20*time.Second))
 			if err == nil {
 				if next.Fence() <= lease.Fence() {
-					t.Errorf("fence %d after %d", next.Fence(), lease.Fence())
+					redistest.Strict(t).Errorf("fence %d after %d", next.Fence(), lease.Fence())
 				}
 				err = next.Release(ctx)
 			}
@@ -162,7 +163,7 @@ func TestRedis_WrappedClient(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		if _, err := locks.Acquire(ctx, "k"); err == nil {
-			t.Error("acquired from a server that is stopped")
+			redistest.Strict(t).Error("acquired from a server that is paused")
 		}
 		if took := time.Since(began); took > time.Second {
 			t.Errorf("the caller's deadline of 100 ms was obeyed after %v", took)

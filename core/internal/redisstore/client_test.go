@@ -167,7 +167,7 @@ func TestCluster_ExtendDuringMigration(t *testing.T) {
 			step()
 			for _, h := range holds {
 				h.TTL = time.Duration(i+1) * time.Hour
-				within(t, time.Second, func() { must(t, errorOf(store.Extend(t.Context(), h))) })
+				within(t, time.Second, func() { mustStillHold(t, errorOf(store.Extend(t.Context(), h))) })
 			}
 			want(t, errorOf(store.Extend(t.Context(), hold("{slot}writer"))), driver.ErrTaken)
 			want(t, errorOf(store.Extend(t.Context(), hold("{slot}missing"))), driver.ErrGone)

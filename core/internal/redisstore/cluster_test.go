@@ -39,21 +39,19 @@ func TestCluster_SlotMigration(t *testing.T) {
 			move()
 			callers.Go(func() {
 				_, err := store.Acquire(ctx, hold("{slot}a"))
-				want(t, err, driver.ErrNotAcquired)
+				wantExcluded(t, err)
 				must(t, release(store, acquire(t, store, hold(fmt.Sprint("{slot}", i)))))
 				_, err = store.Extend(ctx, reader)
-				must(t, err)
+				mustStillHold(t, err)
 			})
 			time.Sleep(100 * time.Millisecond)
 		}
 		migration.Finish()
 		callers.Wait()
 		for _, h := range []driver.Hold{held, reader} {
-			must(t, release(store, h))
+			mustStillHold(t, release(store, h))
 			next := acquire(t, store, hold(h.Key.Name))
-			if next.Fence <= h.Fence {
-				t.Errorf("fence %d after %d", next.Fence, h.Fence)
-			}
+			wantHigherFence(t, next.Fence, h.Fence)
 		}
 		moved := cluster.MasterFor("{slot}a").Addr()
 		eventually(t, "the client knows the new master", func() bool { return store.Node(held.Key) == moved })
@@ -110,8 +108,8 @@ func TestCluster_MasterHangs(t *testing.T) {
 		eventually(t, "a lock from the new master", func() bool {
 			h := hold("{a}")
 			grant, err := store.Acquire(ctx, h)
-			if err == nil && grant.Fence <= first.Fence {
-				t.Errorf("fence %d after %d", grant.Fence, first.Fence)
+			if err == nil {
+				wantHigherFence(t, grant.Fence, first.Fence)
 			}
 			return err == nil
 		})
@@ -173,13 +171,13 @@ func TestCluster_ScriptsDuringMigration(t *testing.T) {
 		reader = acquire(t, store, reader)
 		for _, name := range []string{"{slot}a", "{slot}b", "{slot}c"} { // creates the wait queues
 			_, err := store.Acquire(ctx, waiting(hold(name)))
-			want(t, err, driver.ErrNotAcquired)
+			wantExcluded(t, err)
 		}
 		migration := cluster.StartMigration("{slot}a")
 		must(t, migration.From.Client().ConfigResetStat(ctx).Err())
 		var callers sync.WaitGroup
-		callers.Go(func() { must(t, release(store, freed)) })
-		callers.Go(func() { must(t, release(store, reader)) })
+		callers.Go(func() { mustStillHold(t, release(store, freed)) })
+		callers.Go(func() { mustStillHold(t, release(store, reader)) })
 		callers.Go(func() {
 			part := hold("{slot}c")
 			part.Join = joined.Owner
@@ -197,7 +195,7 @@ func TestCluster_ScriptsDuringMigration(t *testing.T) {
 		migration.Finish()
 		callers.Wait()
 		_, err := store.Extend(ctx, joined)
-		must(t, err)
+		mustStillHold(t, err)
 	})
 }
 

@@ -51,6 +51,33 @@ func want(t testing.TB, err, target error) {
 	}
 }
 
+// wantExcluded expects err to refuse a key that is held. A grant fails even on a busy machine.
+func wantExcluded(t testing.TB, err error) {
+	t.Helper()
+	if err == nil {
+		redistest.Strict(t).Error("two holders")
+		return
+	}
+	want(t, err, driver.ErrNotAcquired)
+}
+
+// mustStillHold is must for a call on a hold that has not ended. A loss fails even on a busy machine.
+func mustStillHold(t testing.TB, err error) {
+	t.Helper()
+	if errors.Is(err, driver.ErrLost) {
+		redistest.Strict(t).Errorf("a valid hold was reported as lost: %v", err)
+	}
+	must(t, err)
+}
+
+// wantHigherFence expects the fencing token to have grown, even on a busy machine.
+func wantHigherFence(t testing.TB, next, previous int64) {
+	t.Helper()
+	if next <= previous {
+		redistest.Strict(t).Errorf("fence %d after %d", next, previous)
+	}
+}
+
 // acquire returns h with its fencing token.
 func acquire(t testing.TB, s driver.Backend, h driver.Hold) driver.Hold {
 	t.Helper()

@@ -149,18 +149,17 @@ func (s matrixServers) test(t testing.TB, c combination) {
 
 	// Exclusion in both directions, and growing fencing tokens.
 	first := store.mustAcquire(h())
-	want(t, errorOf(other.Acquire(t.Context(), h())), driver.ErrNotAcquired)
-	must(t, store.retry(func() error { return errorOf(store.Extend(t.Context(), first)) }))
+	wantExcluded(t, errorOf(other.Acquire(t.Context(), h())))
+	mustStillHold(t, store.retry(func() error { return errorOf(store.Extend(t.Context(), first)) }))
 	first.Fence += time.Minute.Microseconds() // as after hand-offs, so the clock alone is not enough
 	must(t, store.retry(func() error { return release(store, first) }))
 
 	second := acquire(t, other, h())
-	want(t, store.retry(func() error { return errorOf(store.Acquire(t.Context(), h())) }), driver.ErrNotAcquired)
+	wantExcluded(t, store.retry(func() error { return errorOf(store.Acquire(t.Context(), h())) }))
 	must(t, release(other, second))
 	third := store.mustAcquire(h())
-	if second.Fence <= first.Fence || third.Fence <= second.Fence {
-		t.Errorf("fencing tokens %d, %d, %d do not grow", first.Fence, second.Fence, third.Fence)
-	}
+	wantHigherFence(t, second.Fence, first.Fence)
+	wantHigherFence(t, third.Fence, second.Fence)
 	must(t, store.retry(func() error { return release(store, third) }))
 
 	s.testReplicas(t, c, store)
@@ -192,7 +191,7 @@ func (s matrixServers) testReplicas(t testing.TB, c combination, store healthySt
 			return
 		}
 	}
-	t.Error("no replica has the lock")
+	redistest.Strict(t).Error("no replica has the lock")
 }
 
 // testOutage silences every connection, and then refuses them.

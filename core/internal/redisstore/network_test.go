@@ -38,7 +38,7 @@ func (l *replyLoss) client(s *redistest.Server) *redis.Client {
 func (l *replyLoss) during(t testing.TB, call func() error) {
 	t.Helper()
 	l.armed.Store(true)
-	must(t, call())
+	mustStillHold(t, call())
 	if l.armed.Load() {
 		t.Error("no reply was lost")
 	}
@@ -96,7 +96,7 @@ func TestNetwork_LostReplies(t *testing.T) {
 				loss.during(t, func() error { return errorOf(store.Extend(ctx, h)) })
 				loss.during(t, func() error { return errorOf(store.Release(ctx, h, after)) })
 				if kept := admin.Exists(ctx, h.Key.Name).Val() == 1; kept != (after.Keep > 0) {
-					t.Errorf("released with %+v, kept: %v", after, kept)
+					redistest.Strict(t).Errorf("released with %+v, kept: %v", after, kept)
 				}
 			}
 		}
@@ -429,6 +429,7 @@ func TestRelease_ResultTooLarge(t *testing.T) {
 			want(t, err, driver.ErrResultDropped)
 
 			_, err = store.Acquire(t.Context(), hold(large.Key.Name))
+			wantExcluded(t, err)
 			if busy := (*driver.NotAcquiredError)(nil); !errors.As(err, &busy) || !busy.Completed || busy.Result != nil {
 				t.Errorf("got %v, want completed without a result", err)
 			}

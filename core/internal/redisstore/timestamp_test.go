@@ -59,31 +59,31 @@ func TestTimestamp_ExcludesLegacyClient(t *testing.T) {
 
 		h := acquire(t, store.Store, hold("k"))
 		if old.try(ctx) {
-			t.Fatal("the old side got what is held")
+			redistest.Strict(t).Error("the legacy client has acquired a key that is held")
 		}
 		if ttl := rdb.PTTL(ctx, "k").Val(); ttl < 69*time.Second || ttl > 71*time.Second {
 			t.Errorf("a lock of a minute stays for %v, want 10 s more", ttl)
 		}
 		must(t, release(store.Store, h))
 		if !old.try(ctx) {
-			t.Fatal("the old side did not get what is free")
+			t.Fatal("the legacy client has not acquired a free key")
 		}
 		_, err := store.Acquire(ctx, hold("k"))
 		var busy *driver.NotAcquiredError
 		if !errors.As(err, &busy) || !busy.Silent || busy.RetryAfter > old.ttl {
-			t.Errorf("beside the old side: %+v", err)
+			t.Errorf("beside the legacy client: %+v", err)
 		}
 
 		short := hold("k")
 		short.TTL = time.Second
-		eventually(t, "the old side's lock ends", func() bool { _, err := store.Acquire(ctx, short); return err == nil })
+		eventually(t, "the legacy client's lock ends", func() bool { _, err := store.Acquire(ctx, short); return err == nil })
 		old.release(ctx)
 		_, err = store.Extend(ctx, short)
 		must(t, err)
 		eventually(t, "ours ends", func() bool { return old.try(ctx) })
 		want(t, release(store.Store, short), driver.ErrLost)
 		if rdb.Exists(ctx, "k").Val() != 1 {
-			t.Error("a late release freed the old side's lock")
+			t.Error("a late release freed the legacy client's lock")
 		}
 	})
 }

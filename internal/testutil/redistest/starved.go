@@ -21,12 +21,21 @@ const (
 // RetryIfStarved runs a test whose outcome depends on real timeouts, such as that of a call to
 // Redis. Those also expire when a busy machine does not run the process. So if the test fails while
 // the process was measurably starved of CPU, it runs again, four times at most. Any other failure
-// counts at once.
+// counts at once, and so does one that is reported through [Strict].
 //
 // Each attempt has its own Name, from which it can derive keys on a shared server.
 func RetryIfStarved(t testing.TB, test func(t testing.TB)) {
 	t.Helper()
 	retryIfStarved(t, measureStarvation, test)
+}
+
+// Strict returns the test around t, if t is an attempt of [RetryIfStarved], or else t. Use it for
+// failures that no delay can explain, such as two holders. Call its Error methods, not Fatal.
+func Strict(t testing.TB) testing.TB {
+	if a, ok := t.(*attempt); ok {
+		return a.TB
+	}
+	return t
 }
 
 func retryIfStarved(t testing.TB, measure func(func()) time.Duration, test func(t testing.TB)) {
@@ -42,7 +51,7 @@ func retryIfStarved(t testing.TB, measure func(func()) time.Duration, test func(
 		}
 
 		report := strings.Join(a.failures, "\n")
-		if delay < starvationLimit || n == maxAttempts {
+		if delay < starvationLimit || n == maxAttempts || t.Failed() {
 			t.Fatalf("attempt %d failed, with timers late by %v:\n%s", n, delay, report)
 		}
 		t.Logf("attempt %d is repeated, because timers were late by %v:\n%s", n, delay, report)

@@ -32,12 +32,19 @@ func TestRetryIfStarved_FailureCountsAtOnce(t *testing.T) {
 	})
 }
 
-func TestRetryIfStarved_RepeatsAfterStarvation(t *testing.T) {
-	starved := func(f func()) time.Duration {
-		measureStarvation(f)
-		return time.Second
-	}
+// starved is measureStarvation on a busy machine.
+func starved(f func()) time.Duration {
+	measureStarvation(f)
+	return time.Second
+}
 
+func TestStrict_FailsDespiteStarvation(t *testing.T) {
+	if !runRecorded(t, starved, func(t testing.TB) { Strict(t).Error("two holders") }) {
+		t.Error("the failure was dropped")
+	}
+}
+
+func TestRetryIfStarved_RepeatsAfterStarvation(t *testing.T) {
 	for _, failures := range []int{1, maxAttempts} {
 		attempts := 0
 		failed := runRecorded(t, starved, func(t testing.TB) {
