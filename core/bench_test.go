@@ -14,6 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // scaleWorkloads each perform n operations on one key or one call, and return the time for them.
@@ -175,7 +176,7 @@ func drainQueue(b *testing.B, locks *core.Locks, n int, opts ...core.Option) tim
 			}
 		})
 	}
-	eventually(b, time.Minute, "all are waiting", func() bool {
+	testwait.Until(b, "all are waiting", func() bool {
 		waiting := locks.Waiting()
 		return len(waiting) == 1 && waiting[0].Count == n
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // slowReleaseBackend is a Backend whose releases take a while.
@@ -279,7 +280,7 @@ func TestClose_FreesTheEngine(t *testing.T) {
 	must(t, locks.Close(t.Context()))
 
 	engine := weak.Make(locks)
-	eventually(t, 10*time.Second, "the engine is collected", func() bool {
+	testwait.Until(t, "the engine is collected", func() bool {
 		runtime.GC()
 		return engine.Value() == nil
 	})

@@ -66,13 +66,13 @@ func ExampleDo() {
 func ExampleLocks_Acquire() {
 	locks, ctx := newLocal(), context.Background()
 	lease, _ := locks.Acquire(ctx, "sku:7")
-	time.AfterFunc(50*time.Millisecond, func() { lease.Release(ctx) })
 
 	_, err := locks.Acquire(ctx, "sku:7") // fails fast by default
 	var busy *core.NotAcquiredError
 	fmt.Println(errors.As(err, &busy), busy.Key, busy.RetryAfter > 0)
 
-	next, err := locks.Acquire(ctx, "sku:7", core.WithWait(2*time.Second))
+	time.AfterFunc(10*time.Millisecond, func() { lease.Release(ctx) })
+	next, err := locks.Acquire(ctx, "sku:7", core.WithWait(time.Minute))
 	fmt.Println(err, next.Fence() > lease.Fence())
 	next.Release(ctx)
 	// Output:
@@ -160,7 +160,7 @@ func ExampleLease_Fence() {
 		return true
 	}
 	paused, _ := locks.Acquire(ctx, "order:42", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
-	next, _ := locks.Acquire(ctx, "order:42", core.WithWait(time.Second)) // the first has expired
+	next, _ := locks.Acquire(ctx, "order:42", core.WithWait(time.Minute)) // the first has expired
 	fmt.Println(write(next), write(paused))
 	// Output: true false
 }

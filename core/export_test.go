@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,7 +15,9 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 var secret = []byte("a secret that both ends know")
@@ -50,13 +53,9 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 		for name, first := range map[string]string{"the inner first": "inner", "the outer first": "outer"} {
 			outer := acquire(t, caller, "order:42")
 			ctx := contextWithToken(t, export(t, outer))
-			began := time.Now()
 			inner, err := callee.Acquire(ctx, "order:42", core.WithWait(10*time.Second))
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
-			}
-			if took := time.Since(began); took > time.Second {
-				t.Errorf("%s: it waited %v for itself", name, took)
 			}
 			if inner.Fence() != outer.Fence() || inner.Owner() == outer.Owner() {
 				t.Errorf("%s: fence %d inside %d", name, inner.Fence(), outer.Fence())
@@ -90,19 +89,23 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 			}
 			waiting := make(chan *core.Lease)
 			go func() {
-				lease, err := callee.Acquire(context.Background(), "order:42", core.WithWait(20*time.Second))
+				lease, err := callee.Acquire(context.Background(), "order:42", core.WithWait(time.Minute))
 				if err != nil {
 					t.Errorf("%s: waiter: %v", name, err)
 				}
 				waiting <- lease
 			}()
-			eventually(t, 5*time.Second, "one waits", func() bool { return len(callee.Waiting()) == 1 })
-			began = time.Now()
+			awaitQueued(t, contender, "order:42")
+
+			// The last release sends a wake-up, so that the waiter does not depend on its poll.
+			var wakeups atomic.Int32
+			stop := b.Watch(driver.Key{Name: "order:42"}, func(string) { wakeups.Add(1) })
+			testwait.Until(t, "the watch has begun", func() bool { return wakeups.Swap(0) > 0 })
 			release(t, leases[1])
+			testwait.Until(t, "a wake-up", func() bool { return wakeups.Load() > 0 })
+			stop()
+
 			release(t, <-waiting)
-			if took := time.Since(began); took > 900*time.Millisecond {
-				t.Errorf("%s: the next came after %v", name, took)
-			}
 			if _, err := callee.Acquire(ctx, "order:42"); !errors.Is(err, core.ErrLost) {
 				t.Errorf("%s: under a hold that has ended: %v", name, err)
 			}
@@ -113,8 +116,36 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 	})
 }
 
+// On Redis too, the exporter and the joiner each have their own deadline.
+func TestExport_DeadHolderExpiresOnRedis(t *testing.T) {
+	t.Parallel() // it mostly waits
+	b := core.Redis(redistest.Start(t).Client())
+	caller, callee, contender := newLocks(t, b), newLocks(t, b), newLocks(t, b)
+	dies := []core.Option{core.WithTTL(3 * time.Second), core.WithoutRenewal()}
+
+	deadCaller := acquire(t, caller, "caller dies", dies...)
+	liveCallee, err := callee.Acquire(contextWithToken(t, export(t, deadCaller)), "caller dies")
+	must(t, err)
+	liveCaller := acquire(t, caller, "callee dies")
+	_, err = callee.Acquire(contextWithToken(t, export(t, liveCaller)), "callee dies", dies...)
+	must(t, err)
+
+	for _, survivor := range []*core.Lease{liveCallee, liveCaller} {
+		testwait.Until(t, "the dead holder has expired", func() bool {
+			info, err := contender.Inspect(t.Context(), survivor.Key())
+			return err == nil && len(info.Holders) < 2
+		})
+		if isFree(t, contender, survivor.Key()) {
+			t.Errorf("%s: the key is free while the survivor holds it", survivor.Key())
+		}
+		release(t, survivor)
+		release(t, acquire(t, contender, survivor.Key()))
+	}
+}
+
 func TestExport_SurvivorKeepsTheKey(t *testing.T) {
-	onLocalAndRedis(t, func(t *testing.T, b core.Backend) {
+	synctest.Test(t, func(t *testing.T) {
+		b := core.Local()
 		caller, callee, contender := newLocks(t, b), newLocks(t, b), newLocks(t, b)
 		// The caller dies; the callee renews, and goes on.
 		outer := acquire(t, caller, "k", core.WithTTL(200*time.Millisecond), core.WithoutRenewal())
@@ -141,7 +172,7 @@ func TestExport_SurvivorKeepsTheKey(t *testing.T) {
 		}
 		<-dead.Context().Done()
 		release(t, outer)
-		eventually(t, time.Second, "free after a dead callee", func() bool { return isFree(t, contender, "k") })
+		release(t, acquire(t, contender, "k", core.WithWait(300*time.Millisecond)))
 	})
 }
 
@@ -152,16 +183,13 @@ func TestExport_LockModes(t *testing.T) {
 		reader := acquire(t, caller, "k", core.WithShared())
 		got := make(chan *core.Lease)
 		go func() {
-			lease, err := writer.Acquire(context.Background(), "k", core.WithWait(20*time.Second))
+			lease, err := writer.Acquire(context.Background(), "k", core.WithWait(time.Minute))
 			if err != nil {
 				t.Error(err)
 			}
 			got <- lease
 		}()
-		eventually(t, 5*time.Second, "a writer waits", func() bool {
-			info, err := caller.Inspect(t.Context(), "k")
-			return err == nil && info.Waiters == 1
-		})
+		awaitQueued(t, caller, "k")
 		ctx := contextWithToken(t, export(t, reader))
 		inner, err := callee.Acquire(ctx, "k", core.WithShared())
 		if err != nil || inner.Fence() != reader.Fence() {

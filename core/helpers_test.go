@@ -11,6 +11,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // newLocks returns an engine that is closed with the test.
@@ -122,4 +123,13 @@ func withLatency(b core.Backend, d time.Duration) hookedBackend {
 func onLocalAndRedis(t *testing.T, test func(t *testing.T, b core.Backend)) {
 	t.Run("local", func(t *testing.T) { test(t, core.Local()) })
 	t.Run("redis", func(t *testing.T) { test(t, core.Redis(redistest.Start(t).Client())) })
+}
+
+// awaitQueued waits until the backend's wait queue for key has one waiter.
+func awaitQueued(t *testing.T, locks *core.Locks, key string) {
+	t.Helper()
+	testwait.Until(t, "a waiter is queued", func() bool {
+		info, err := locks.Inspect(t.Context(), key)
+		return err == nil && info.Waiters == 1
+	})
 }

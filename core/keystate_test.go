@@ -16,23 +16,25 @@ import (
 
 // Readers come and go constantly, so a release is always in flight. That does not block a waiter.
 func TestShared_WaiterEntersBesideBusyReaders(t *testing.T) {
-	locks := newLocks(t, localWithLatency(time.Millisecond))
-	var readers sync.WaitGroup
-	defer readers.Wait()
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	for range 50 {
-		readers.Go(func() {
-			for ctx.Err() == nil {
-				release(t, acquire(t, locks, "order:42", core.WithShared()))
-			}
-		})
-	}
-	time.Sleep(20 * time.Millisecond)
-	for range 10 {
-		lease := acquire(t, locks, "order:42", core.WithShared(), core.WithWait(time.Second))
-		release(t, lease)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, localWithLatency(time.Millisecond))
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
+		for range 50 {
+			readers.Go(func() {
+				for ctx.Err() == nil {
+					release(t, acquire(t, locks, "order:42", core.WithShared()))
+				}
+			})
+		}
+		time.Sleep(20 * time.Millisecond)
+		for range 10 {
+			lease := acquire(t, locks, "order:42", core.WithShared(), core.WithWait(time.Second))
+			release(t, lease)
+		}
+	})
 }
 
 // A thousand readers wait for a writer. Afterwards they do not take one round trip each.
@@ -111,17 +113,19 @@ func TestAcquire_DeadlineInAHangIsUnavailable(t *testing.T) {
 }
 
 func TestWait_IgnoresAPastOutage(t *testing.T) {
-	var calls atomic.Int32
-	locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
-		if call == "acquire" && calls.Add(1) == 1 {
-			return core.ErrUnavailable
-		}
-		return nil
-	}})
-	lease := acquire(t, locks, "order:42", core.WithWait(time.Second))
-	defer release(t, lease)
-	_, err := locks.Acquire(context.Background(), "order:42", core.WithWait(10*time.Millisecond))
-	wantErr(t, err, core.ErrNotAcquired)
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
+			if call == "acquire" && calls.Add(1) == 1 {
+				return core.ErrUnavailable
+			}
+			return nil
+		}})
+		lease := acquire(t, locks, "order:42", core.WithWait(time.Second))
+		defer release(t, lease)
+		_, err := locks.Acquire(context.Background(), "order:42", core.WithWait(10*time.Millisecond))
+		wantErr(t, err, core.ErrNotAcquired)
+	})
 }
 
 func TestLoss_EndsReentrantLeases(t *testing.T) {
@@ -220,32 +224,34 @@ func TestInspect_AgeExcludesTheWait(t *testing.T) {
 
 // Other callers keep abandoning their attempts, so rollbacks are always pending.
 func TestAcquire_FailsFastAmongAbandonedWaits(t *testing.T) {
-	store := core.Local()
-	held := acquire(t, newLocks(t, store), "order:42")
-	defer release(t, held)
-	locks := newLocks(t, withLatency(store, 2*time.Millisecond))
-	var others sync.WaitGroup
-	defer others.Wait()
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	for range 20 {
-		others.Go(func() {
-			for ctx.Err() == nil {
-				short, cancel := context.WithTimeout(ctx, time.Millisecond)
-				_, _ = locks.Acquire(short, "order:42", core.WithWait(core.Forever))
-				cancel()
-			}
-		})
-	}
-	time.Sleep(20 * time.Millisecond)
-	began := time.Now()
-	limited, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	_, err := locks.Acquire(limited, "order:42")
-	wantErr(t, err, core.ErrNotAcquired)
-	if took := time.Since(began); took > 500*time.Millisecond {
-		t.Errorf("it took %v", took)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		store := core.Local()
+		held := acquire(t, newLocks(t, store), "order:42")
+		defer release(t, held)
+		locks := newLocks(t, withLatency(store, 2*time.Millisecond))
+		var others sync.WaitGroup
+		defer others.Wait()
+		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
+		for range 20 {
+			others.Go(func() {
+				for ctx.Err() == nil {
+					short, cancel := context.WithTimeout(ctx, time.Millisecond)
+					_, _ = locks.Acquire(short, "order:42", core.WithWait(core.Forever))
+					cancel()
+				}
+			})
+		}
+		time.Sleep(20 * time.Millisecond)
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		_, err := locks.Acquire(limited, "order:42")
+		wantErr(t, err, core.ErrNotAcquired)
+		if took := time.Since(began); took > 500*time.Millisecond {
+			t.Errorf("it took %v", took)
+		}
+	})
 }
 
 // With a slow backend, one caller's abandoned attempt must not make the key look busy to the next.

@@ -16,6 +16,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 func TestLead_ReturnsWhenTheWorkIsDone(t *testing.T) {
@@ -138,7 +139,7 @@ func TestLead_PermanentErrors(t *testing.T) {
 
 func TestLead_LongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		recovery := time.Now().Add(20 * time.Minute)
+		recovery := time.Now().Add(5 * time.Minute)
 		var tries atomic.Int64
 		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
 			if !time.Now().Before(recovery) {
@@ -158,13 +159,44 @@ func TestLead_LongOutage(t *testing.T) {
 		if err != nil {
 			t.Error(err)
 		}
-		if tries := tries.Load(); tries > 10*20*60 { // ten a second
-			t.Errorf("%d attempts in 20 min", tries)
+		if tries := tries.Load(); tries > 10*5*60 { // ten a second
+			t.Errorf("%d attempts in 5 min", tries)
 		}
 	})
 }
 
-// The leader must step down by its deadline, and one process must lead after the recovery.
+// The leader cannot reach the backend any more. It steps down at its deadline, before the standby
+// takes over.
+func TestLead_LeaderIsCutOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 10 * time.Second
+		backend, cutOff := core.Local(), time.Now().Add(time.Minute)
+		leader := newLocks(t, hookedBackend{backend, func(string, driver.Hold) error {
+			if time.Now().After(cutOff) {
+				return core.ErrUnavailable
+			}
+			return nil
+		}}, core.WithTTL(ttl))
+
+		var steppedDown atomic.Bool
+		go core.Lead(t.Context(), leader, "job", func(ctx context.Context) error {
+			<-ctx.Done()
+			if lease, _ := core.FromContext(ctx); !time.Now().Equal(lease.Deadline()) {
+				t.Errorf("its context ended %v after its deadline", time.Since(lease.Deadline()))
+			}
+			steppedDown.Store(true)
+			return ctx.Err()
+		})
+		synctest.Wait()
+
+		must(t, core.Lead(t.Context(), newLocks(t, backend), "job", func(context.Context) error { return nil }))
+		if took := time.Since(cutOff); !steppedDown.Load() || took < 0 || took > ttl {
+			t.Errorf("the standby took over after %v; the leader had stepped down: %v", took, steppedDown.Load())
+		}
+	})
+}
+
+// The leader must step down, and one process must lead after the recovery.
 func TestLead_OutageLongerThanTheTTL(t *testing.T) {
 	for name, c := range map[string]struct{ fail, restore func(*redistest.Server) }{
 		"hangs": {(*redistest.Server).Pause, (*redistest.Server).Resume},
@@ -179,38 +211,37 @@ func TestLead_OutageLongerThanTheTTL(t *testing.T) {
 
 func testLeadThroughOutage(t *testing.T, server *redistest.Server, fail, restore func(*redistest.Server)) {
 	const ttl = time.Second
-	var leading atomic.Int64
-	led := make(chan string, 64)
+	var running atomic.Int64
+	var latest atomic.Pointer[core.Lease]
+	hasLeader := func() bool { return running.Load() > 0 }
+
 	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	done := make(chan error, 2)
-	for _, name := range []string{"one", "two"} {
+	for range 2 {
 		locks := newLocks(t, core.Redis(server.Client()), core.WithTTL(ttl))
 		go func() {
 			done <- core.Lead(ctx, locks, "job", func(ctx context.Context) error {
-				if leading.Add(1) != 1 {
+				// On a busy machine a function may start or return late, so compare the leases.
+				lease, _ := core.FromContext(ctx)
+				if previous := latest.Swap(lease); previous.Remaining() > 0 && lease.Remaining() > 0 && ctx.Err() == nil {
 					t.Error("two leaders at once")
 				}
-				defer leading.Add(-1)
-				led <- name
-				lease, _ := core.FromContext(ctx)
+				running.Add(1)
+				defer running.Add(-1)
 				<-ctx.Done()
-				if over := time.Since(lease.Deadline()); ctx.Err() != nil && over > 500*time.Millisecond {
-					t.Errorf("its context ended %v after its deadline", over)
-				}
 				return ctx.Err()
 			})
 		}()
 	}
-	<-led
+
+	testwait.Until(t, "a process leads", hasLeader)
 	fail(server)
-	eventually(t, ttl+2*time.Second, "the leader steps down", func() bool { return leading.Load() == 0 })
-	time.Sleep(2 * ttl)
+	testwait.Until(t, "the leader steps down", func() bool { return !hasLeader() })
+	time.Sleep(2 * ttl) // the calls in flight time out
 	restore(server)
-	select {
-	case <-led:
-	case <-time.After(ttl + 10*time.Second):
-		t.Fatal("nobody leads after Redis has recovered")
-	}
+	testwait.Until(t, "a process leads again", hasLeader)
+
 	cancel()
 	for range 2 {
 		wantErr(t, <-done, context.Canceled)
@@ -218,60 +249,36 @@ func testLeadThroughOutage(t *testing.T, server *redistest.Server, fail, restore
 }
 
 func TestLead_LeaderIsKilled(t *testing.T) {
+	t.Parallel() // it mostly waits
 	server := redistest.Start(t)
 	const ttl = time.Second
-	rdb := server.Client()
-	locks := newLocks(t, core.Redis(rdb), core.WithTTL(ttl))
-	leader := exec.Command(os.Args[0], "-test.run=^TestLead_ChildProcess$", "-test.v")
+	locks := newLocks(t, core.Redis(server.Client()))
+
+	leader := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestLead_ChildProcess$", "-test.v")
 	leader.Env = append(os.Environ(), "LATCHKIT_LEADS="+server.Addr()+" "+ttl.String())
-	if err := leader.Start(); err != nil {
-		t.Fatal(err)
-	}
-	killed := false
-	defer func() {
-		if !killed {
-			_ = leader.Process.Kill()
-			_ = leader.Wait()
-		}
-	}()
-	eventually(t, 20*time.Second, "the process leads", func() bool {
+	must(t, leader.Start())
+
+	var leaseEnd time.Time // the leader's lease lasts at least until then
+	testwait.Until(t, "the child process leads", func() bool {
+		inspected := time.Now()
 		info, err := locks.Inspect(t.Context(), "job")
-		return err == nil && info.Held
+		if err != nil || !info.Held {
+			return false
+		}
+		leaseEnd = inspected.Add(info.Holders[0].Remaining)
+		return true
 	})
-	led := make(chan time.Time, 1)
-	done := make(chan error, 1)
-	go func() {
-		done <- core.Lead(t.Context(), locks, "job", func(context.Context) error {
-			led <- time.Now()
-			return nil
-		})
-	}()
-	select {
-	case <-led:
-		t.Fatal("led beside a living leader")
-	case <-time.After(2 * ttl):
-	}
-	inspected := time.Now()
-	info, err := locks.Inspect(t.Context(), "job")
-	if err != nil || !info.Held {
-		t.Fatalf("inspect of a job that is led: %+v, %v", info, err)
-	}
-	if err := leader.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
-	at := time.Now()
-	killed = true
+	must(t, leader.Process.Kill())
 	_ = leader.Wait()
-	over := <-led
-	if took := over.Sub(at); took > ttl+3*time.Second {
-		t.Errorf("the standby took over after %v", took)
-	}
-	if early := inspected.Add(info.Holders[0].Remaining).Sub(over); early > 5*time.Millisecond {
-		t.Errorf("the standby took over %v before the other's lease was over", early)
-	}
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	must(t, core.Lead(ctx, locks, "job", func(context.Context) error {
+		if early := time.Until(leaseEnd); early > 5*time.Millisecond {
+			t.Errorf("the standby took over %v before the leader's lease had ended", early)
+		}
+		return nil
+	}))
 }
 
 // TestLead_ChildProcess is the process that is killed; in a normal test run it does nothing.

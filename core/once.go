@@ -60,7 +60,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 		}
 
 		var result []byte
-		if result, value, err = encodeResult(value); err != nil {
+		if result, value, err = encodeResult(value, MaxResult); err != nil {
 			err = fmt.Errorf("latchkit: once %s: the work is done, but its value is not stored: %w", driver.Quote(key), err)
 		}
 
@@ -84,13 +84,13 @@ func storedResult(err error) []byte {
 
 // encodeResult returns the JSON of value and its decoded form. After an error it returns nil and
 // value itself.
-func encodeResult[T any](value T) ([]byte, T, error) {
+func encodeResult[T any](value T, maxBytes int) ([]byte, T, error) {
 	result, decoded, err := jsonvalue.Encode(value)
 	if err != nil {
 		return nil, value, err
 	}
-	if len(result) > MaxResult {
-		return nil, value, fmt.Errorf("%w: the value has %d bytes as JSON: must be at most 16 MiB", ErrInvalidOption, len(result))
+	if len(result) > maxBytes {
+		return nil, value, fmt.Errorf("%w: the value has %d bytes as JSON: must be at most %d MiB", ErrInvalidOption, len(result), maxBytes>>20)
 	}
 	return result, decoded, nil
 }

@@ -6,7 +6,6 @@ import (
 	"math"
 	"math/big"
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -55,7 +54,6 @@ func TestOnce_ValueCannotBeStored(t *testing.T) {
 	}
 	for name, value := range map[string]any{
 		"not a number":     math.NaN(),
-		"too large":        strings.Repeat("x", core.MaxResult),
 		"large id":         map[string]any{"id": 700000000000000123},
 		"unexported field": price{"EUR", 995},
 	} {

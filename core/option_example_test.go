@@ -55,14 +55,14 @@ func ExampleWithWait() {
 	lease, _ := locks.Acquire(ctx, "sku:7")
 	defer lease.Release(ctx)
 	_, err := locks.Acquire(ctx, "sku:7", core.WithWait(20*time.Millisecond))
-	fmt.Println("waited in vain:", errors.Is(err, core.ErrNotAcquired))
+	fmt.Println("timed out:", errors.Is(err, core.ErrNotAcquired))
 
-	impatient, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
+	limited, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
 	defer cancel()
-	_, err = locks.Acquire(impatient, "sku:7", core.WithWait(core.Forever))
+	_, err = locks.Acquire(limited, "sku:7", core.WithWait(core.Forever))
 	fmt.Println("both are true:", errors.Is(err, core.ErrNotAcquired), errors.Is(err, context.DeadlineExceeded))
 	// Output:
-	// waited in vain: true
+	// timed out: true
 	// both are true: true true
 }
 

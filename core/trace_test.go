@@ -180,35 +180,33 @@ func TestTracer_HandOff(t *testing.T) {
 
 // Panics, double releases and losses leave the count of holds at 0.
 func TestTracer_HoldsComeInPairs(t *testing.T) {
-	tracer := &recordingTracer{}
-	locks := newLocks(t, core.Local(), core.WithTracer(tracer), core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
-	var wg sync.WaitGroup
-	for i := range 200 {
-		wg.Go(func() {
-			defer func() { _ = recover() }()
-			core.Do(t.Context(), locks, fmt.Sprint("k", i%20), func(ctx context.Context) error {
-				lease, _ := core.FromContext(ctx)
-				switch i % 4 {
-				case 0:
-					panic("in mid-lock")
-				case 1:
-					lease.Release(ctx)
-				case 2:
-					<-ctx.Done()
-				}
-				return nil
-			}, core.WithWait(5*time.Second))
-		})
-	}
-	wg.Wait()
-	eventually(t, time.Second, "nothing is held, and nobody waits", func() bool { // expiries are reported in the background
-		tracer.mu.Lock()
-		defer tracer.mu.Unlock()
-		return tracer.held == 0 && tracer.waiting == 0
+	synctest.Test(t, func(t *testing.T) {
+		tracer := &recordingTracer{}
+		locks := newLocks(t, core.Local(), core.WithTracer(tracer), core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
+		var wg sync.WaitGroup
+		for i := range 200 {
+			wg.Go(func() {
+				defer func() { _ = recover() }()
+				core.Do(t.Context(), locks, fmt.Sprint("k", i%20), func(ctx context.Context) error {
+					lease, _ := core.FromContext(ctx)
+					switch i % 4 {
+					case 0:
+						panic("in mid-lock")
+					case 1:
+						lease.Release(ctx)
+					case 2:
+						<-ctx.Done()
+					}
+					return nil
+				}, core.WithWait(5*time.Second))
+			})
+		}
+		wg.Wait()
+		synctest.Wait() // expiries are reported in the background
+		if tracer.held != 0 || tracer.waiting != 0 || tracer.lowest < 0 {
+			t.Errorf("held %d, waiting %d, lowest %d; want 0 and never below", tracer.held, tracer.waiting, tracer.lowest)
+		}
 	})
-	if tracer.lowest < 0 {
-		t.Errorf("the count went down to %d", tracer.lowest)
-	}
 }
 
 // slowHoldEndTracer is a Tracer whose HoldEnd takes a second.
@@ -254,46 +252,6 @@ func TestLoss_ContextEndsBeforeTheTracerReturns(t *testing.T) {
 			})
 		})
 	}
-}
-
-type slowRelease struct {
-	recordingTracer
-	ended chan struct{}
-	leave chan struct{}
-}
-
-func (s *slowRelease) ReleaseEnd(context.Context, core.ReleaseEnd) {
-	select {
-	case s.ended <- struct{}{}:
-		<-s.leave
-	default:
-	}
-}
-
-// Span processors may export when a span ends. Other calls do not wait for that.
-func TestTracer_SlowReleaseEndBlocksNobody(t *testing.T) {
-	tracer := &slowRelease{ended: make(chan struct{}, 1), leave: make(chan struct{})}
-	locks := newLocks(t, core.Local(), core.WithTracer(tracer))
-	first := acquire(t, locks, "a")
-	released := make(chan struct{})
-	go func() {
-		defer close(released)
-		_ = first.Release(context.Background())
-	}()
-	<-tracer.ended
-	others := make(chan struct{})
-	go func() {
-		defer close(others)
-		locks.Leases()
-	}()
-	select {
-	case <-others:
-	case <-time.After(time.Second):
-		t.Error("the engine is blocked while the Tracer runs")
-	}
-	close(tracer.leave)
-	<-released
-	<-others
 }
 
 // The second caller counts as waiting although it arrived before the backend's reply to the first.

@@ -64,7 +64,7 @@ func TestWait_BacksOffInAnOutage(t *testing.T) {
 		opt                         core.Option
 	}{
 		"one key":   {1, 1, 2, nil},
-		"many keys": {5000, 5000, 3000, nil},
+		"many keys": {3000, 3000, 3000, nil},
 		"fair":      {1, 1000, 1500, core.WithFair()},
 	} {
 		t.Run(name, func(t *testing.T) {

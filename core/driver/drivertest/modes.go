@@ -148,8 +148,8 @@ func fairDeadWaiter(s *suite) {
 	holder, dead, live := s.held("k"), fair(s.hold("k")), fair(s.hold("k"))
 	s.refused(dead)
 	s.refused(live)
-	s.refused(dead)
 	lastHeartbeat := time.Now()
+	s.refused(dead)
 	s.release(holder)
 	if took := s.pollUntilGranted(live); time.Since(lastHeartbeat) < 900*time.Millisecond || took > 3*time.Second {
 		s.Errorf("it passed after %v, want about 1 s of silence", took)

@@ -88,7 +88,7 @@ func expires(s *suite) {
 }
 
 func extendNeverShortens(s *suite) {
-	h := withTTL(s.hold("k"), short)
+	h := withTTL(s.hold("k"), long/4)
 	s.acquire(h)
 	for _, ttl := range []time.Duration{long, short} {
 		s.want(s.extend(withTTL(h, ttl)), nil)
@@ -150,12 +150,14 @@ func completed(s *suite) {
 	s.want(s.extend(h), driver.ErrLost)
 	check()
 
+	s.want(s.end(s.held("cooldown"), driver.After{Keep: long}), nil)
+	if busy := s.refused(s.hold("cooldown")); !busy.Completed || busy.Result != nil {
+		s.Errorf("the refusal is %+v", busy)
+	}
+
 	h = s.held("brief")
 	began := time.Now()
 	s.want(s.end(h, driver.After{Keep: short}), nil)
-	if busy := s.refused(s.hold("brief")); !busy.Completed || busy.Result != nil {
-		s.Errorf("the refusal is %+v", busy)
-	}
 	next := s.hold("brief")
 	s.pollUntilGranted(next)
 	if took := time.Since(began); took < short {
@@ -165,7 +167,7 @@ func completed(s *suite) {
 }
 
 func completedLate(s *suite) {
-	h := withTTL(s.hold("k"), short)
+	h := withTTL(s.hold("k"), long/4)
 	s.acquire(h)
 	s.release(h)
 	s.want(s.end(h, driver.After{Keep: long, Result: []byte("result"), Late: true}), nil)
@@ -191,12 +193,17 @@ func reportedFences(s *suite) {
 
 	last := h.Fence
 	h = withTTL(s.hold("k"), short)
+	began := time.Now()
 	if grant = s.acquire(h); grant.Fence == last+1 && !grant.Ahead { // else the clock has caught up
 		s.Errorf("the grant does not say that fence %d is ahead of the clock: the engine would count on from there", grant.Fence)
 	}
 	h.Fence = grant.Fence + ahead
-	s.recordFence(h.Key, h.Fence)
-	s.want(s.extend(h), nil)
+
+	// On a busy machine the hold may have expired by now, and the token is then not reported.
+	if err := s.extend(h); err == nil || time.Since(began) < short*9/10 {
+		s.want(err, nil)
+		s.recordFence(h.Key, h.Fence)
+	}
 	next := s.hold("k")
 	s.pollUntilGranted(next)
 	s.release(next)
