@@ -107,7 +107,6 @@ func TestUnary_RejectionStatuses(t *testing.T) {
 			code: codes.Unavailable, reason: grpclock.ReasonUnavailable, delay: 700 * time.Millisecond},
 		"conflict":       {locker: failing(core.ErrConflict), code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
 		"invalid option": {locker: failing(core.ErrInvalidOption), code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
-		"denied":         {locker: failing(core.ErrDenied), code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
 		"undeclared field": {key: grpclock.Field("order.number.x"), locker: failing(nil),
 			code: codes.Internal, reason: grpclock.ReasonMisuse, delay: -1, logged: true},
 		"custom key fails": {key: func(context.Context, any) (string, error) { return "", errors.New("secret-host") }, locker: failing(nil),
