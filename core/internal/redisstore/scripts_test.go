@@ -86,17 +86,31 @@ func TestScripts_LongQueue(t *testing.T) {
 
 func TestScripts_JoinAmongManyHolders(t *testing.T) {
 	t.Parallel()
-	store := open(t, redistest.Start(t).Client())
+	rdb := redistest.Start(t).Client()
+	store := open(t, rdb)
 
+	// Two pages of 32 from the ends leave exactly one holder in the middle.
 	var readers []driver.Hold
-	for range 70 {
-		readers = append(readers, acquire(t, store, scriptedHold("k", driver.Shared, false)))
+	for i := range 65 {
+		h := scriptedHold("k", driver.Shared, false)
+		h.TTL = time.Duration(i+1) * time.Hour
+		readers = append(readers, acquire(t, store, h))
 	}
 
 	guest := scriptedHold("k", driver.Shared, false)
-	for _, host := range []driver.Hold{readers[0], readers[40], readers[69]} {
+	pagesToJoin := func(host driver.Hold) int {
 		guest.Join, guest.Fence = host.Owner, host.Fence
-		must(t, release(store, acquire(t, store, guest)))
+		before := calls(rdb, "zrange")
+		acquire(t, store, guest)
+		pages := calls(rdb, "zrange") - before
+		must(t, release(store, guest))
+		return pages
+	}
+	if oldest, middle := pagesToJoin(readers[0]), pagesToJoin(readers[32]); oldest >= middle {
+		t.Errorf("%d pages were read for the oldest holder, and %d for the one in the middle", oldest, middle)
+	}
+	for _, i := range []int{31, 33, 64} {
+		pagesToJoin(readers[i])
 	}
 
 	guest.Join = hold("k").Owner

@@ -105,20 +105,28 @@ local function isJoinTarget(holder)
   return match(holder, '^latchkit %a+ (%x+) ') == join
 end
 
--- Reports whether the hold to join is live. A set is not indexed by owner, so the search begins with
--- the holders that end last: the one to join has usually just been granted or renewed.
+local function isJoinTargetAmong(firstRank, lastRank)
+  for _, holder in ipairs(call('ZRANGE', lock, firstRank, lastRank)) do
+    if isJoinTarget(holder) then
+      return true
+    end
+  end
+  return false
+end
+
+-- Reports whether the hold to join is live. A set is not indexed by owner, so its live holders are
+-- searched from both ends. The one to join usually ends last, because it has just been granted or
+-- renewed, or first, because all others have joined it since.
 local function joinTargetIsLive()
   if not state.set then
     return isJoinTarget(state.value)
   end
 
-  local pageSize = 32
-  for skipped = 0, state.count - 1, pageSize do
-    local upTo = math.min(skipped + pageSize, state.count)
-    for _, holder in ipairs(call('ZRANGE', lock, -upTo, -skipped - 1)) do
-      if isJoinTarget(holder) then
-        return true
-      end
+  local pageSize, count = 32, state.count
+  for skipped = 0, (count - 1) / 2, pageSize do
+    local upTo = math.min(skipped + pageSize, count)
+    if isJoinTargetAmong(-upTo, -skipped - 1) or isJoinTargetAmong(skipped - count, upTo - count - 1) then
+      return true
     end
   end
   return false
