@@ -101,7 +101,6 @@ func combinations() (all []combination) {
 // Each combination keeps every guarantee or is refused with the reason. None reports an outage
 // while the server is healthy, and all report a real one at the first call.
 func TestClientMatrix(t *testing.T) {
-	t.Parallel()
 	servers := matrixServers{
 		set:     redistest.StartSentinel(t, 1, 1),
 		cluster: redistest.StartCluster(t, 2, 1),

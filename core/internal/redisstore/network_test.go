@@ -173,7 +173,6 @@ func behindFirewall(t testing.TB, s *redistest.Server) (rdb *redis.Client, forge
 
 // Dropped connections delay only the callers that get them.
 func TestNetwork_DroppedConnections(t *testing.T) {
-	t.Parallel()
 	redistest.RetryIfStarved(t, func(t testing.TB) {
 		rdb, forget := behindFirewall(t, redistest.Start(t))
 		store := open(t, rdb)
@@ -206,7 +205,6 @@ func TestWatch_DroppedConnection(t *testing.T) {
 
 // Many readers or semaphore holders all acquire at once, even from a distant server.
 func TestAcquire_ManyDistantHolders(t *testing.T) {
-	t.Parallel()
 	redistest.RetryIfStarved(t, func(t testing.TB) {
 		s := redistest.Start(t)
 		proxy := s.Proxy(t)
@@ -405,7 +403,6 @@ func garbageClient(t *testing.T, reply string) *redis.Client {
 // The server closes the connection on a result that is too large. The work is marked as completed
 // without it, and other callers are not affected.
 func TestRelease_ResultTooLarge(t *testing.T) {
-	t.Parallel()
 	redistest.RetryIfStarved(t, func(t testing.TB) {
 		s := redistest.Start(t, redistest.WithArgs("--proto-max-bulk-len", "1mb"))
 		store := open(t, s.Client())

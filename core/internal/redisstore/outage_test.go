@@ -261,7 +261,6 @@ func TestSlowSetup(t *testing.T) {
 
 // 400 locks a second need more connections than these pools have, unless they share pipelines.
 func TestSmallPoolUnderLoad(t *testing.T) {
-	t.Parallel()
 	server := redistest.Start(t)
 	tests := timedTests{}
 	for pool, distance := range map[int]time.Duration{20: 80 * time.Millisecond, 2: 10 * time.Millisecond} {

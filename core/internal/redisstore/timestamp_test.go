@@ -137,7 +137,6 @@ func TestTimestamp_OtherValues(t *testing.T) {
 
 // A counter guarded by both kinds of client stays exact.
 func TestTimestamp_Contention(t *testing.T) {
-	t.Parallel()
 	ctx := t.Context()
 	rdb := redistest.Start(t).Client()
 	store := redisstore.NewTimestamp(rdb)

@@ -16,12 +16,20 @@ const (
 	// delay below timerNoise is normal, and is not added.
 	starvationLimit = 100 * time.Millisecond
 	timerNoise      = 5 * time.Millisecond
+
+	// A repetition waits for calmPeriod without starvation, but for maxCalmWait at most.
+	calmPeriod  = 500 * time.Millisecond
+	maxCalmWait = 15 * time.Second
 )
+
+// repeating lets only one repetition run at a time, so that they do not starve each other.
+var repeating sync.Mutex
 
 // RetryIfStarved runs a test whose outcome depends on real timeouts, such as that of a call to
 // Redis. Those also expire when a busy machine does not run the process. So if the test fails while
-// the process was measurably starved of CPU, it runs again, four times at most. Any other failure
-// counts at once, and so does one that is reported through [Strict].
+// the process was measurably starved of CPU, it runs again when the machine is calmer, four times
+// in all at most. Any other failure counts at once, and so does one that is reported through
+// [Strict].
 //
 // Each attempt has its own Name, from which it can derive keys on a shared server.
 func RetryIfStarved(t testing.TB, test func(t testing.TB)) {
@@ -42,7 +50,7 @@ func retryIfStarved(t testing.TB, measure func(func()) time.Duration, test func(
 	t.Helper()
 	for n := 1; ; n++ {
 		a := &attempt{TB: t, number: n}
-		delay := measure(func() { test(a) })
+		delay := a.run(measure, test)
 		if a.skipped {
 			t.SkipNow()
 		}
@@ -90,6 +98,22 @@ type attempt struct {
 	mu       sync.Mutex
 	failures []string
 	skipped  bool
+}
+
+// run runs test, and returns by how much timers were late meanwhile.
+func (a *attempt) run(measure func(func()) time.Duration, test func(t testing.TB)) time.Duration {
+	if a.number > 1 {
+		calmBy := time.Now().Add(maxCalmWait) // includes the wait for other repetitions
+		repeating.Lock()
+		defer repeating.Unlock()
+
+		for time.Now().Before(calmBy) {
+			if measureStarvation(func() { time.Sleep(calmPeriod) }) < starvationLimit {
+				break
+			}
+		}
+	}
+	return measure(func() { test(a) })
 }
 
 func (a *attempt) Name() string { return fmt.Sprint(a.TB.Name(), "#", a.number) }

@@ -45,15 +45,17 @@ func TestStrict_FailsDespiteStarvation(t *testing.T) {
 }
 
 func TestRetryIfStarved_RepeatsAfterStarvation(t *testing.T) {
-	for _, failures := range []int{1, maxAttempts} {
-		attempts := 0
-		failed := runRecorded(t, starved, func(t testing.TB) {
-			if attempts++; attempts <= failures {
-				t.Error("too slow")
+	synctest.Test(t, func(t *testing.T) {
+		for _, failures := range []int{1, maxAttempts} {
+			attempts := 0
+			failed := runRecorded(t, starved, func(t testing.TB) {
+				if attempts++; attempts <= failures {
+					t.Error("too slow")
+				}
+			})
+			if failed != (failures == maxAttempts) || attempts != min(failures+1, maxAttempts) {
+				t.Errorf("%d failures: failed: %v after %d attempts", failures, failed, attempts)
 			}
-		})
-		if failed != (failures == maxAttempts) || attempts != min(failures+1, maxAttempts) {
-			t.Errorf("%d failures: failed: %v after %d attempts", failures, failed, attempts)
 		}
-	}
+	})
 }
