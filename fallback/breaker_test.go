@@ -71,6 +71,35 @@ func TestBreaker_OpensDespiteShortDeadlines(t *testing.T) {
 	})
 }
 
+// The waiter's rollback and its second attempt are the second and third failure. They must not be
+// so close together that they count as one.
+func TestBreaker_OpensForLoneWaiter(t *testing.T) {
+	for range 20 { // the backoff is random
+		onFakeClock(t, func(t *testing.T) {
+			s := newStore()
+			s.set("", hung)
+			start := time.Now()
+			release(t, acquire(t, newEngine(t, fallback.Wrap(noWakeUpStore{s})), "k", waitLong))
+			if took := time.Since(start); took > 4500*time.Millisecond {
+				t.Errorf("the waiter was served after %v", took)
+			}
+		})
+	}
+}
+
+// The process does nothing but renew. docs/fallback.md names the TTL that this needs.
+func TestBreaker_OpensBeforeDocumentedTTLEnds(t *testing.T) {
+	for range 20 { // renewals have jitter
+		onFakeClock(t, func(t *testing.T) {
+			s := newStore()
+			lease := acquire(t, newEngine(t, fallback.Wrap(s)), "k", core.WithTTL(13*time.Second))
+			s.set("", hung)
+			time.Sleep(20 * time.Second)
+			release(t, lease)
+		})
+	}
+}
+
 func TestBreaker_OpensAndClosesRepeatedly(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		s := newStore()

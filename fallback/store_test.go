@@ -248,6 +248,11 @@ func (s slowReleaseStore) Release(ctx context.Context, h driver.Hold, after driv
 	return s.store.Release(ctx, h, after)
 }
 
+// noWakeUpStore is a store whose subscriptions never start, like those of a hung server.
+type noWakeUpStore struct{ *store }
+
+func (noWakeUpStore) Watch(driver.Key, func(turn string)) (stop func()) { return func() {} }
+
 // maxTTLStore is a store that rejects long TTLs without calling its server, as a RedLock does.
 type maxTTLStore struct{ *store }
 
