@@ -110,7 +110,7 @@ func TestImages_AreUsed(t *testing.T) {
 	}
 }
 
-// The tests that the safety page cites exist.
+// The tests, functions and methods that the safety page cites exist.
 func TestSafetyPage_CitesExistingTests(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile(filepath.Join(root, "docs", "safety.md"))
@@ -133,7 +133,10 @@ func TestSafetyPage_CitesExistingTests(t *testing.T) {
 	}
 	names := regexp.MustCompile("`([A-Z][a-z]+[A-Z][A-Za-z_]+)").FindAllStringSubmatch(string(page), -1)
 	for _, name := range names {
-		if !strings.Contains(code.String(), "func "+name[1]+"(") && !strings.Contains(code.String(), `{"`+name[1]+`"`) {
+		isFunction := strings.Contains(code.String(), "func "+name[1]+"(")
+		isMethod := strings.Contains(code.String(), ") "+name[1]+"(")
+		isSuiteCase := strings.Contains(code.String(), `{"`+name[1]+`"`)
+		if !isFunction && !isMethod && !isSuiteCase {
 			t.Errorf("there is no %s", name[1])
 		}
 	}
