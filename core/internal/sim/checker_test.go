@@ -296,9 +296,10 @@ func (c *claim) trusted() bool {
 	return c.lease != nil && !c.leaving && !c.process.dead && c.lease.Context().Err() == nil
 }
 
-// holds reports whether the lease excludes others.
+// holds reports whether the lease excludes others. Its context alone cannot tell, because under
+// AcquireAll that also ends when another key is lost.
 func (c *claim) holds() bool {
-	return c.lease != nil && !errors.Is(context.Cause(c.lease.Context()), core.ErrLost)
+	return c.lease != nil && (c.lease.Remaining() > 0 || !errors.Is(context.Cause(c.lease.Context()), core.ErrLost))
 }
 
 // onRefused checks that an error of Acquire is justified and on time.
