@@ -9,9 +9,9 @@ import (
 // the log.
 const outageLogInterval = 10 * time.Second
 
-// outages is shared by the whole process, because an outage concerns the backend and not one
-// middleware.
-var outages outageCounter
+// The counters are shared by the whole process, because they concern the backend and not one
+// middleware. denials counts the requests for which it refused the credentials or permissions.
+var outages, denials outageCounter
 
 // outageCounter counts requests that were rejected because no lock could be taken.
 type outageCounter struct {

@@ -1,24 +1,20 @@
 package admit
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 // An outage is logged at once with its cause, and then once per interval.
 func TestRefuse_LogsOutageAtBoundedRate(t *testing.T) {
-	var log bytes.Buffer
-	before, known := slog.Default(), outages.logged
-	slog.SetDefault(slog.New(slog.NewTextHandler(&log, nil)))
-	outages.logged = time.Time{}
-	t.Cleanup(func() { slog.SetDefault(before); outages.logged = known })
+	log := logtest.Capture(t)
+	outages = outageCounter{}
 
 	g := &Guard{}
 	down := fmt.Errorf("%w: connection refused", core.ErrUnavailable)
@@ -37,5 +33,21 @@ func TestRefuse_LogsOutageAtBoundedRate(t *testing.T) {
 	}
 	if n := outages.count(time.Now().Add(outageLogInterval)); n != 300 {
 		t.Errorf("the next line counts %d requests, want 300", n)
+	}
+}
+
+// A wrong password fails every request.
+func TestRefuse_LogsDenialAtBoundedRate(t *testing.T) {
+	log := logtest.Capture(t)
+	denials = outageCounter{}
+
+	for range 100 {
+		new(Guard).Refuse(t.Context(), fmt.Errorf("%w: WRONGPASS", core.ErrDenied))
+	}
+	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "level=ERROR") || !strings.Contains(text, "WRONGPASS") {
+		t.Errorf("want one error, got\n%.500s", text)
+	}
+	if n := denials.count(time.Now().Add(outageLogInterval)); n != 100 {
+		t.Errorf("the next line counts %d requests, want 100", n)
 	}
 }

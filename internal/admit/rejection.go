@@ -106,6 +106,11 @@ func (r *Rejection) log(ctx context.Context) {
 	endedInOutage := (r.Reason == Deadline || r.Reason == Gone) && errors.Is(r.Err, core.ErrUnavailable)
 
 	switch {
+	case r.Reason == Misuse && errors.Is(r.Err, core.ErrDenied):
+		if n := denials.count(time.Now()); n > 0 {
+			slog.ErrorContext(ctx, "latchkit: requests are refused, because the backend denies access",
+				"requests", n, "error", r.Err, "next", "check the Redis user's password and ACL")
+		}
 	case r.Reason == Misuse:
 		slog.ErrorContext(ctx, "latchkit: request refused because of a programming or configuration error", "error", r.Err)
 	case r.Reason == Unavailable, r.Reason == Overloaded, endedInOutage:
