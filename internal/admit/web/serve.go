@@ -144,7 +144,9 @@ func conclude(admission *admit.Admission, rec *Recorder, x Exchange, err error) 
 		report.Reply = rec.reply()
 	}
 
-	report.Encode = func() []byte { return rec.encode(err) }
+	if rec.capture != nil { // the closure costs an allocation
+		report.Encode = func() []byte { return rec.encode(err) }
+	}
 	return admission.Conclude(report)
 }
 
