@@ -63,7 +63,7 @@ func TestCustomErrorHandler(t *testing.T) {
 	}
 }
 
-// Echo's default error handler, also where a service calls it from its own, answers with the problem.
+// Echo's default error handler, also where a service calls it from its own, responds with the problem.
 func TestDefaultErrorHandler(t *testing.T) {
 	e := echo.New()
 	inner := echo.DefaultHTTPErrorHandler(true)
@@ -76,7 +76,7 @@ func TestDefaultErrorHandler(t *testing.T) {
 	}
 }
 
-func TestClientGone(t *testing.T) {
+func TestRefusal_ClientGone(t *testing.T) {
 	e := echo.New()
 	e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(context.Canceled)))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -88,7 +88,7 @@ func TestClientGone(t *testing.T) {
 	}
 }
 
-func TestErrorHandlerOption(t *testing.T) {
+func TestWithErrorHandler_Results(t *testing.T) {
 	for _, q := range []struct {
 		name   string
 		handle func(c *echo.Context, err error) error
@@ -96,7 +96,7 @@ func TestErrorHandlerOption(t *testing.T) {
 	}{
 		{"returns the refusal", func(_ *echo.Context, err error) error { return err }, http.StatusConflict},
 		{"returns its own", func(*echo.Context, error) error { return echo.ErrBadGateway }, http.StatusBadGateway},
-		{"answers", func(c *echo.Context, _ error) error { return c.NoContent(http.StatusAccepted) }, http.StatusAccepted},
+		{"responds", func(c *echo.Context, _ error) error { return c.NoContent(http.StatusAccepted) }, http.StatusAccepted},
 		{"does nothing", func(*echo.Context, error) error { return nil }, http.StatusConflict},
 	} {
 		e := echo.New()
@@ -123,7 +123,7 @@ func TestErrorHandlerBehindAWrappedWriter(t *testing.T) {
 	}
 }
 
-func TestPre(t *testing.T) {
+func TestBy_InPre(t *testing.T) {
 	key := ""
 	e := echo.New()
 	e.Pre(echo5lock.By(echo5lock.Query("q"), withKeyRecorder(&key)))
@@ -152,8 +152,8 @@ func TestPre(t *testing.T) {
 	}
 }
 
-// Wildcards, and what echo answers itself.
-func TestRoutes(t *testing.T) {
+// Wildcards, and what echo responds to itself.
+func TestRoutes_WildcardsAndHosts(t *testing.T) {
 	key := ""
 	byRest := echo5lock.ByParam("*", withKeyRecorder(&key))
 	e := echo.New()
@@ -266,7 +266,7 @@ func TestAutomaticHEAD(t *testing.T) {
 	}
 }
 
-func TestLease(t *testing.T) {
+func TestLease_InHandler(t *testing.T) {
 	e := echo.New()
 	e.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c *echo.Context) error {
@@ -327,7 +327,7 @@ func TestReplay_AcceptedError(t *testing.T) {
 	runs := 0
 	e := echo.New()
 	e.HTTPErrorHandler = func(c *echo.Context, err error) {
-		if answer, _ := echo.UnwrapResponse(c.Response()); !answer.Committed {
+		if response, _ := echo.UnwrapResponse(c.Response()); !response.Committed {
 			_ = c.HTML(http.StatusPaymentRequired, "<p>"+err.Error())
 		}
 	}

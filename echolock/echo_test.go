@@ -55,7 +55,7 @@ func TestCustomErrorHandler(t *testing.T) {
 	}
 }
 
-func TestClientGone(t *testing.T) {
+func TestRefusal_ClientGone(t *testing.T) {
 	e := echo.New()
 	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(context.Canceled)))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -67,7 +67,7 @@ func TestClientGone(t *testing.T) {
 	}
 }
 
-func TestErrorHandlerOption(t *testing.T) {
+func TestWithErrorHandler_Results(t *testing.T) {
 	for _, q := range []struct {
 		name   string
 		handle func(c echo.Context, err error) error
@@ -75,7 +75,7 @@ func TestErrorHandlerOption(t *testing.T) {
 	}{
 		{"returns the refusal", func(_ echo.Context, err error) error { return err }, http.StatusConflict},
 		{"returns its own", func(echo.Context, error) error { return echo.ErrTeapot }, http.StatusTeapot},
-		{"answers", func(c echo.Context, _ error) error { return c.NoContent(http.StatusAccepted) }, http.StatusAccepted},
+		{"responds", func(c echo.Context, _ error) error { return c.NoContent(http.StatusAccepted) }, http.StatusAccepted},
 		{"does nothing", func(echo.Context, error) error { return nil }, http.StatusConflict},
 	} {
 		e := echo.New()
@@ -86,7 +86,7 @@ func TestErrorHandlerOption(t *testing.T) {
 	}
 }
 
-func TestPre(t *testing.T) {
+func TestBy_InPre(t *testing.T) {
 	key := ""
 	e := echo.New()
 	e.Pre(echolock.By(echolock.Query("q"), withKeyRecorder(&key)))
@@ -115,8 +115,8 @@ func TestPre(t *testing.T) {
 	}
 }
 
-// Wildcards, hosts, and what echo answers itself.
-func TestRoutes(t *testing.T) {
+// Wildcards, hosts, and what echo responds to itself.
+func TestRoutes_WildcardsAndHosts(t *testing.T) {
 	key := ""
 	byRest := echolock.ByParam("*", withKeyRecorder(&key))
 	e := echo.New()
@@ -163,7 +163,7 @@ func TestRoutes(t *testing.T) {
 	}
 }
 
-func TestLease(t *testing.T) {
+func TestLease_InHandler(t *testing.T) {
 	e := echo.New()
 	e.Use(func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
@@ -205,7 +205,7 @@ func TestLease(t *testing.T) {
 	}
 }
 
-func TestLeaseLost(t *testing.T) {
+func TestLeaseLost_Response(t *testing.T) {
 	locks := locktest.New(t)
 	for _, writes := range []bool{false, true} {
 		e := echo.New()
@@ -225,7 +225,7 @@ func TestLeaseLost(t *testing.T) {
 		}, echolock.ByParam("id", echolock.WithLocker(locks)))
 		w := adaptertest.Post(e, "/o/1", "")
 		if writes && (w.Code != http.StatusOK || w.Body.String() != "done" || errors.Is(got, core.ErrLost)) {
-			t.Errorf("a written answer: %d %s, %v", w.Code, w.Body, got)
+			t.Errorf("a written response: %d %s, %v", w.Code, w.Body, got)
 		}
 		if !writes && (w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") != "1" || !errors.Is(got, core.ErrLost)) {
 			t.Errorf("%d, %v", w.Code, got)

@@ -17,13 +17,13 @@ func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, re
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
-var reading = adaptertest.HTTP{Mount: mount, Ways: ways}
+var reading = adaptertest.HTTP{Mount: mount, Accessors: accessors}
 
 type contextKey struct{}
 
 // way reads from echo's context, which mount puts into the request's.
-func way(name, with string, read func(c echo.Context) (string, error)) adaptertest.Way {
-	return adaptertest.Way{Name: name, With: with, Read: func(r *http.Request) (string, error) {
+func accessor(name, with string, read func(c echo.Context) (string, error)) adaptertest.Accessor {
+	return adaptertest.Accessor{Name: name, With: with, Read: func(r *http.Request) (string, error) {
 		return read(r.Context().Value(contextKey{}).(echo.Context))
 	}}
 }
@@ -41,34 +41,34 @@ type untagged struct {
 	Order string `query:"order" form:"order"`
 }
 
-var ways = []adaptertest.Way{
-	way("Param", "param", func(c echo.Context) (string, error) {
+var accessors = []adaptertest.Accessor{
+	accessor("Param", "param", func(c echo.Context) (string, error) {
 		if c.Request().URL.RawPath != "" { // echo leaves it to the handler to decode these
 			return url.PathUnescape(c.Param("order"))
 		}
 		return c.Param("order"), nil
 	}),
-	way("QueryParam", "query", withoutError(func(c echo.Context) string { return c.QueryParam("order") })),
-	way("QueryParamsBinder", "query", func(c echo.Context) (order string, err error) {
+	accessor("QueryParam", "query", withoutError(func(c echo.Context) string { return c.QueryParam("order") })),
+	accessor("QueryParamsBinder", "query", func(c echo.Context) (order string, err error) {
 		order = "default"
 		return order, echo.QueryParamsBinder(c).String("order", &order).BindError()
 	}),
-	way("FormValue", "query form", withoutError(func(c echo.Context) string { return c.FormValue("order") })),
-	way("FormParams", "query form", func(c echo.Context) (string, error) {
+	accessor("FormValue", "query form", withoutError(func(c echo.Context) string { return c.FormValue("order") })),
+	accessor("FormParams", "query form", func(c echo.Context) (string, error) {
 		params, err := c.FormParams()
 		return params.Get("order"), err
 	}),
-	way("Bind", "query form json", func(c echo.Context) (string, error) {
+	accessor("Bind", "query form json", func(c echo.Context) (string, error) {
 		var v tagged
 		err := c.Bind(&v)
 		return v.Order, err
 	}),
-	way("Bind with few tags", "query form json", func(c echo.Context) (string, error) {
+	accessor("Bind with few tags", "query form json", func(c echo.Context) (string, error) {
 		var v untagged
 		err := c.Bind(&v)
 		return v.Order, err
 	}),
-	way("json.Decoder", "json", func(c echo.Context) (string, error) {
+	accessor("json.Decoder", "json", func(c echo.Context) (string, error) {
 		var v struct{ Order any }
 		err := json.NewDecoder(c.Request().Body).Decode(&v)
 		if v.Order == nil {
@@ -76,12 +76,12 @@ var ways = []adaptertest.Way{
 		}
 		return fmt.Sprint(v.Order), err
 	}),
-	way("Cookie", "cookie", func(c echo.Context) (string, error) {
+	accessor("Cookie", "cookie", func(c echo.Context) (string, error) {
 		cookie, err := c.Cookie("order")
 		if err != nil {
 			return "", err
 		}
 		return cookie.Value, nil
 	}),
-	way("Header.Get", "header", withoutError(func(c echo.Context) string { return c.Request().Header.Get("order") })),
+	accessor("Header.Get", "header", withoutError(func(c echo.Context) string { return c.Request().Header.Get("order") })),
 }

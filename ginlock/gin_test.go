@@ -68,7 +68,7 @@ func TestErrorHandlerIsAborted(t *testing.T) {
 	}
 }
 
-func TestLease(t *testing.T) {
+func TestLease_InHandler(t *testing.T) {
 	engine := gin.New()
 	engine.Use(func(c *gin.Context) {
 		outer := c.Request
@@ -105,7 +105,7 @@ func TestLease(t *testing.T) {
 
 // A handler that passes the cancellation of a lost lease to c.Error gets 503, unless it has
 // responded.
-func TestLeaseLost(t *testing.T) {
+func TestLeaseLost_Response(t *testing.T) {
 	locks := locktest.New(t)
 	for _, writes := range []bool{false, true} {
 		engine := gin.New()
@@ -124,7 +124,7 @@ func TestLeaseLost(t *testing.T) {
 		w := adaptertest.Post(engine, "/o/1", "")
 		if writes {
 			if w.Code != http.StatusOK || w.Body.String() != "done" || len(errs) != 1 {
-				t.Errorf("a written answer: %d %s, %v", w.Code, w.Body, errs)
+				t.Errorf("a written response: %d %s, %v", w.Code, w.Body, errs)
 			}
 			continue
 		}
@@ -381,10 +381,10 @@ func TestHeader_BufferingWriter(t *testing.T) {
 	})
 	engine.POST("/o/:key", ginlock.By(ginlock.Param("key"), ginlock.WithLocker(locktest.New(t)), ginlock.WithReplay(time.Hour)),
 		func(c *gin.Context) { c.String(http.StatusCreated, "x") })
-	for _, answer := range []string{"the first", "the same again"} {
+	for _, response := range []string{"the first", "the same again"} {
 		w := adaptertest.Post(engine, "/o/1", "")
 		if tag := w.Result().Header.Get("ETag"); w.Code != http.StatusCreated || tag != `"x"` || w.Body.String() != "x" {
-			t.Errorf("%s: %d %s, ETag %s", answer, w.Code, w.Body, tag)
+			t.Errorf("%s: %d %s, ETag %s", response, w.Code, w.Body, tag)
 		}
 	}
 }

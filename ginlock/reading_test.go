@@ -18,15 +18,15 @@ func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
 var reading = func() adaptertest.HTTP {
 	h := onEngine(func(*gin.Engine) {})
-	h.Ways = ways
+	h.Accessors = accessors
 	return h
 }()
 
 type contextKey struct{}
 
 // way reads from gin's context, which mount puts into the request's.
-func way(name, with string, read func(c *gin.Context) (string, error)) adaptertest.Way {
-	return adaptertest.Way{Name: name, With: with, Read: func(r *http.Request) (string, error) {
+func accessor(name, with string, read func(c *gin.Context) (string, error)) adaptertest.Accessor {
+	return adaptertest.Accessor{Name: name, With: with, Read: func(r *http.Request) (string, error) {
 		return read(r.Context().Value(contextKey{}).(*gin.Context))
 	}}
 }
@@ -60,28 +60,28 @@ var (
 	ofNumber   = func(v number) any { return v.Order }
 )
 
-var ways = []adaptertest.Way{
-	way("Param", "param", withoutError(func(c *gin.Context) string { return c.Param("order") })),
-	way("ShouldBindUri", "param", bind((*gin.Context).ShouldBindUri, ofTagged)),
-	way("Query", "query", withoutError(func(c *gin.Context) string { return c.Query("order") })),
-	way("DefaultQuery", "query", withoutError(func(c *gin.Context) string { return c.DefaultQuery("order", "default") })),
-	way("ShouldBindQuery", "query", bind((*gin.Context).ShouldBindQuery, ofTagged)),
-	way("PostForm", "form", withoutError(func(c *gin.Context) string { return c.PostForm("order") })),
-	way("DefaultPostForm", "form", withoutError(func(c *gin.Context) string { return c.DefaultPostForm("order", "default") })),
-	way("Request.FormValue", "query form", withoutError(func(c *gin.Context) string { return c.Request.FormValue("order") })),
-	way("ShouldBind", "query form json", bind((*gin.Context).ShouldBind, ofTagged)),
-	way("ShouldBind without tags", "query form json", bind((*gin.Context).ShouldBind, ofUntagged)),
-	way("ShouldBind of a number", "query form json", func(c *gin.Context) (string, error) {
+var accessors = []adaptertest.Accessor{
+	accessor("Param", "param", withoutError(func(c *gin.Context) string { return c.Param("order") })),
+	accessor("ShouldBindUri", "param", bind((*gin.Context).ShouldBindUri, ofTagged)),
+	accessor("Query", "query", withoutError(func(c *gin.Context) string { return c.Query("order") })),
+	accessor("DefaultQuery", "query", withoutError(func(c *gin.Context) string { return c.DefaultQuery("order", "default") })),
+	accessor("ShouldBindQuery", "query", bind((*gin.Context).ShouldBindQuery, ofTagged)),
+	accessor("PostForm", "form", withoutError(func(c *gin.Context) string { return c.PostForm("order") })),
+	accessor("DefaultPostForm", "form", withoutError(func(c *gin.Context) string { return c.DefaultPostForm("order", "default") })),
+	accessor("Request.FormValue", "query form", withoutError(func(c *gin.Context) string { return c.Request.FormValue("order") })),
+	accessor("ShouldBind", "query form json", bind((*gin.Context).ShouldBind, ofTagged)),
+	accessor("ShouldBind without tags", "query form json", bind((*gin.Context).ShouldBind, ofUntagged)),
+	accessor("ShouldBind of a number", "query form json", func(c *gin.Context) (string, error) {
 		found, err := bind((*gin.Context).ShouldBind, ofNumber)(c)
 		if found == "0" {
 			found = ""
 		}
 		return found, err
 	}),
-	way("ShouldBind of a map", "query form", bind((*gin.Context).ShouldBind, func(v map[string]string) any { return v["order"] })),
-	way("ShouldBindJSON", "json", bind((*gin.Context).ShouldBindJSON, ofTagged)),
-	way("ShouldBindBodyWithJSON", "json", bind((*gin.Context).ShouldBindBodyWithJSON, ofUntagged)),
-	way("json.Decoder", "json", func(c *gin.Context) (string, error) {
+	accessor("ShouldBind of a map", "query form", bind((*gin.Context).ShouldBind, func(v map[string]string) any { return v["order"] })),
+	accessor("ShouldBindJSON", "json", bind((*gin.Context).ShouldBindJSON, ofTagged)),
+	accessor("ShouldBindBodyWithJSON", "json", bind((*gin.Context).ShouldBindBodyWithJSON, ofUntagged)),
+	accessor("json.Decoder", "json", func(c *gin.Context) (string, error) {
 		var v struct{ Order any }
 		err := json.NewDecoder(c.Request.Body).Decode(&v)
 		if v.Order == nil {
@@ -89,7 +89,7 @@ var ways = []adaptertest.Way{
 		}
 		return fmt.Sprint(v.Order), err
 	}),
-	way("Cookie", "cookie", func(c *gin.Context) (string, error) { return c.Cookie("order") }),
-	way("GetHeader", "header", withoutError(func(c *gin.Context) string { return c.GetHeader("order") })),
-	way("ShouldBindHeader", "header", bind((*gin.Context).ShouldBindHeader, ofTagged)),
+	accessor("Cookie", "cookie", func(c *gin.Context) (string, error) { return c.Cookie("order") }),
+	accessor("GetHeader", "header", withoutError(func(c *gin.Context) string { return c.GetHeader("order") })),
+	accessor("ShouldBindHeader", "header", bind((*gin.Context).ShouldBindHeader, ofTagged)),
 }

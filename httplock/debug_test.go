@@ -52,7 +52,7 @@ func debugLocks(t *testing.T, b core.Backend) *core.Locks {
 	return locks
 }
 
-func taken(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
+func mustAcquire(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
 	t.Helper()
 	lease, err := locks.Acquire(t.Context(), key, opts...)
 	if err != nil {
@@ -146,13 +146,13 @@ func TestDebugJSON(t *testing.T) {
 	if body := page(t, httplock.DebugHandler(locks), "/", "application/json").Body.String(); strings.Contains(body, "null") {
 		t.Errorf("an empty list is null: %s", body)
 	}
-	lease := taken(t, locks, "order:42", core.WithTTL(10*time.Second))
-	taken(t, locks, "report", core.WithShared(), core.WithoutRenewal(), core.WithLabel("nightly"), core.WithTracer(tracetest.Request))
+	lease := mustAcquire(t, locks, "order:42", core.WithTTL(10*time.Second))
+	mustAcquire(t, locks, "report", core.WithShared(), core.WithoutRenewal(), core.WithLabel("nightly"), core.WithTracer(tracetest.Request))
 	if _, err := locks.Acquire(lease.Context(), "order:42"); err != nil {
 		t.Fatal(err)
 	}
 	wait(t, locks, "order:42", 12)
-	taken(t, locks, "gone", core.WithTracer(tracetest.Request))
+	mustAcquire(t, locks, "gone", core.WithTracer(tracetest.Request))
 	if err := locks.ForceRelease(t.Context(), "gone"); err != nil {
 		t.Fatal(err)
 	}
@@ -190,7 +190,7 @@ func TestDebugJSON(t *testing.T) {
 
 func TestDebugPage(t *testing.T) {
 	locks := debugLocks(t, newWithBreakers())
-	taken(t, locks, "order:42", core.WithTracer(tracetest.Request))
+	mustAcquire(t, locks, "order:42", core.WithTracer(tracetest.Request))
 	wait(t, locks, "order:42", 2)
 	w := page(t, httplock.DebugHandler(locks), "/debug/locks", browser)
 	body := w.Body.String()
@@ -236,7 +236,7 @@ var hostile = []string{
 func TestDebugEscapes(t *testing.T) {
 	locks := debugLocks(t, core.Local())
 	for _, key := range hostile {
-		taken(t, locks, key, core.WithLabel(key[:min(len(key), 128)]))
+		mustAcquire(t, locks, key, core.WithLabel(key[:min(len(key), 128)]))
 	}
 	h := httplock.DebugHandler(locks)
 	body := page(t, h, "/?q=%22%3E%3Cscript%3E", browser).Body.String() + page(t, h, "/", browser).Body.String()
@@ -262,7 +262,7 @@ func TestDebugSearch_PastedKeys(t *testing.T) {
 	const joined = `user\:7:Idempotency-Key\:8e03`
 	locks := debugLocks(t, core.Local())
 	for _, key := range []string{joined, `user\:70:Idempotency-Key\:1`, "bin:\xfe", "bin:\xff"} {
-		taken(t, locks, key)
+		mustAcquire(t, locks, key)
 	}
 	h := httplock.DebugHandler(locks)
 
@@ -283,9 +283,9 @@ func TestDebugSearch_PastedKeys(t *testing.T) {
 
 func TestDebugRedacts(t *testing.T) {
 	locks := debugLocks(t, core.Local())
-	taken(t, locks, "patient:smith")
+	mustAcquire(t, locks, "patient:smith")
 	wait(t, locks, "patient:smith", 1)
-	taken(t, locks, "patient:smithson")
+	mustAcquire(t, locks, "patient:smithson")
 	if err := locks.ForceRelease(t.Context(), "patient:smithson"); err != nil {
 		t.Fatal(err)
 	}
@@ -307,7 +307,7 @@ func TestDebugRedacts(t *testing.T) {
 func TestDebugManyRows(t *testing.T) {
 	locks := debugLocks(t, core.Local())
 	for i := range 600 {
-		taken(t, locks, fmt.Sprintf("order:%d", i))
+		mustAcquire(t, locks, fmt.Sprintf("order:%d", i))
 	}
 	h := httplock.DebugHandler(locks)
 	body := page(t, h, "/", browser).Body.String()

@@ -27,19 +27,19 @@ var views = map[string]browsertest.View{
 // busyLocks is an engine with a row for every table.
 func busyLocks(t *testing.T) *core.Locks {
 	locks := debugLocks(t, newWithBreakers())
-	first := taken(t, locks, "order:42", core.WithTracer(tracetest.Request))
+	first := mustAcquire(t, locks, "order:42", core.WithTracer(tracetest.Request))
 	if _, err := locks.Acquire(first.Context(), "order:42"); err != nil {
 		t.Fatal(err)
 	}
-	taken(t, locks, "sku:4711", core.WithShared(), core.WithLabel("stock-7c9f/1"))
-	taken(t, locks, "report:daily", core.WithoutRenewal(), core.WithTTL(time.Hour), core.WithLabel("scheduler-0/17"))
-	taken(t, locks, "mailer", core.WithLimit(3), core.WithLabel("mailer-55d8/1"))
-	taken(t, locks, core.JoinKey("user:7", "Idempotency-Key:8e03978e-40d5-43e8-bc93-6894a57f9324"), core.WithLabel("checkoutservice7c9f/1"))
+	mustAcquire(t, locks, "sku:4711", core.WithShared(), core.WithLabel("stock-7c9f/1"))
+	mustAcquire(t, locks, "report:daily", core.WithoutRenewal(), core.WithTTL(time.Hour), core.WithLabel("scheduler-0/17"))
+	mustAcquire(t, locks, "mailer", core.WithLimit(3), core.WithLabel("mailer-55d8/1"))
+	mustAcquire(t, locks, core.JoinKey("user:7", "Idempotency-Key:8e03978e-40d5-43e8-bc93-6894a57f9324"), core.WithLabel("checkoutservice7c9f/1"))
 	wait(t, locks, "order:42", 3)
 	wait(t, locks, "report:daily", 1)
 	for i := range 3 {
 		key := fmt.Sprintf("invoice:%d", 7000+i)
-		taken(t, locks, key)
+		mustAcquire(t, locks, key)
 		if err := locks.ForceRelease(t.Context(), key); err != nil {
 			t.Fatal(err)
 		}
@@ -58,10 +58,10 @@ func TestDebugInABrowser(t *testing.T) {
 	b := browsertest.Start(t)
 	many, nasty := debugLocks(t, core.Local()), debugLocks(t, core.Local())
 	for i := range 60 {
-		taken(t, many, fmt.Sprintf("order:%d", 1000+i))
+		mustAcquire(t, many, fmt.Sprintf("order:%d", 1000+i))
 	}
 	for _, key := range hostile {
-		taken(t, nasty, key, core.WithLabel(key[:min(len(key), 128)]))
+		mustAcquire(t, nasty, key, core.WithLabel(key[:min(len(key), 128)]))
 	}
 	pages := map[string]string{
 		"busy": serve(t, httplock.DebugHandler(busyLocks(t))), "empty": serve(t, httplock.DebugHandler(debugLocks(t, core.Local()))),
@@ -93,11 +93,11 @@ func TestDebugInABrowser(t *testing.T) {
 }
 
 // The README shows a service at work.
-func TestPicturesOfTheReadmeInABrowser(t *testing.T) {
+func TestDebugPicturesInABrowser(t *testing.T) {
 	b := browsertest.Start(t)
 	locks := debugLocks(t, core.Local())
-	taken(t, locks, "order:42", core.WithTracer(tracetest.Request), core.WithLabel("checkout"))
-	taken(t, locks, "sku:4711", core.WithShared(), core.WithLabel("stock"))
+	mustAcquire(t, locks, "order:42", core.WithTracer(tracetest.Request), core.WithLabel("checkout"))
+	mustAcquire(t, locks, "sku:4711", core.WithShared(), core.WithLabel("stock"))
 	wait(t, locks, "order:42", 3)
 	url := serve(t, httplock.DebugHandler(locks))
 	for look, dark := range map[string]bool{"light": false, "dark": true} {
@@ -122,7 +122,7 @@ func TestDebugStaysCurrentInABrowser(t *testing.T) {
 	p := b.Open(t, url, views["desktop-light"])
 	p.Want("document.querySelector('main').innerText.includes('No lease is held here')")
 	p.Eval("window.mark = 1")
-	lease := taken(t, locks, "order:42")
+	lease := mustAcquire(t, locks, "order:42")
 	p.Want("document.querySelector('.key')?.innerText === 'order:42'")
 	// A selected key stays on the page.
 	p.Eval("getSelection().selectAllChildren(document.querySelector('.key'))")
@@ -141,7 +141,7 @@ func TestDebugStaysCurrentInABrowser(t *testing.T) {
 	// The server fails and recovers.
 	down.Store(true)
 	p.Want("document.querySelector('[role=status]').innerText.startsWith('No response since')")
-	p.Screenshot("away.png")
+	p.Screenshot("unreachable.png")
 	down.Store(false)
 	p.Want("document.querySelector('[role=status]').innerText === 'Live'")
 	if p.Eval("window.mark") != 1.0 {

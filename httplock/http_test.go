@@ -79,7 +79,7 @@ func TestParam_ServeMuxPatterns(t *testing.T) {
 }
 
 // A client chooses the method, and must not choose between keys of one handler.
-func TestPerRouteKey(t *testing.T) {
+func TestWithPerRoute_Key(t *testing.T) {
 	for _, q := range []struct {
 		pattern, want string
 		methods       []string
@@ -100,7 +100,7 @@ func TestPerRouteKey(t *testing.T) {
 	}
 }
 
-func TestClientGone(t *testing.T) {
+func TestRefusal_ClientGone(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.Handle("/o/{id}", httplock.ByParam("id", withRefusingLocker(context.Canceled))(ok))
 	ctx, cancel := context.WithCancel(context.Background())
@@ -423,7 +423,7 @@ func TestResponse_WhileBodyIsRead(t *testing.T) {
 	_, _ = io.WriteString(conn, "POST / HTTP/1.1\r\nHost: shop\r\nOrder: 42\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n")
 	res, err := http.ReadResponse(bufio.NewReader(conn), nil)
 	if err != nil {
-		t.Fatalf("no answer: %v", err)
+		t.Fatalf("no response: %v", err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusUnauthorized {

@@ -15,22 +15,22 @@ func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, re
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
-var reading = adaptertest.HTTP{Mount: mountServeMux, Ways: ways}
+var reading = adaptertest.HTTP{Mount: mountServeMux, Accessors: accessors}
 
-func way(name, with string, read func(r *http.Request) string) adaptertest.Way {
-	return adaptertest.Way{Name: name, With: with, Read: func(r *http.Request) (string, error) { return read(r), nil }}
+func accessor(name, with string, read func(r *http.Request) string) adaptertest.Accessor {
+	return adaptertest.Accessor{Name: name, With: with, Read: func(r *http.Request) (string, error) { return read(r), nil }}
 }
 
-var ways = []adaptertest.Way{
-	way("PathValue", "param", func(r *http.Request) string { return r.PathValue("order") }),
-	way("URL.Query", "query", func(r *http.Request) string { return r.URL.Query().Get("order") }),
-	way("FormValue", "query form", func(r *http.Request) string { return r.FormValue("order") }),
-	way("PostFormValue", "form", func(r *http.Request) string { return r.PostFormValue("order") }),
-	way("ParseForm", "query form", func(r *http.Request) string {
+var accessors = []adaptertest.Accessor{
+	accessor("PathValue", "param", func(r *http.Request) string { return r.PathValue("order") }),
+	accessor("URL.Query", "query", func(r *http.Request) string { return r.URL.Query().Get("order") }),
+	accessor("FormValue", "query form", func(r *http.Request) string { return r.FormValue("order") }),
+	accessor("PostFormValue", "form", func(r *http.Request) string { return r.PostFormValue("order") }),
+	accessor("ParseForm", "query form", func(r *http.Request) string {
 		_ = r.ParseForm()
 		return r.Form.Get("order")
 	}),
-	way("ParseMultipartForm", "query form", func(r *http.Request) string {
+	accessor("ParseMultipartForm", "query form", func(r *http.Request) string {
 		_ = r.ParseMultipartForm(1 << 20)
 		return r.Form.Get("order")
 	}),
@@ -53,7 +53,7 @@ var ways = []adaptertest.Way{
 		}
 		return cookie.Value, nil
 	}},
-	way("Header.Get", "header", func(r *http.Request) string { return r.Header.Get("order") }),
+	accessor("Header.Get", "header", func(r *http.Request) string { return r.Header.Get("order") }),
 }
 
 func jsonOrder(decode func(any) error) (string, error) {

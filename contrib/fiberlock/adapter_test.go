@@ -24,7 +24,7 @@ func adapter(config fiber.Config) adaptertest.HTTP {
 		Mount:            func(_ *testing.T, routes ...adaptertest.Route) http.Handler { return mount(config, routes) },
 		Levels:           []adaptertest.Level{adaptertest.AtRoute, adaptertest.AtGroup, adaptertest.AtRouter},
 		ReadsPlusAsSpace: config.UnescapePath,
-		Ways:             ways,
+		Accessors:        accessors,
 		Buffered:         true,
 		Skip: map[string]string{
 			"query with a large unbound upload": "fiber binds every +json type",

@@ -45,7 +45,8 @@ func (x *exchange) Route() string { return x.request.Method + " " + x.request.ta
 
 func (x *exchange) Key() (string, error) {
 	key, err := x.request.call(x.key)
-	if err == nil && key != "" && x.Replay > 0 && x.Fingerprint == web.DefaultFingerprint {
+	needsBody := x.Replay > 0 && x.Fingerprint == web.DefaultFingerprint
+	if err == nil && key != "" && needsBody {
 		err = x.request.loadWholeBody()
 	}
 	return key, err

@@ -18,8 +18,8 @@ func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, ad
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, adapter(fiber.Config{})) }
 
-func way(name, with string, read func(c fiber.Ctx) (string, error)) adaptertest.Way {
-	return adaptertest.Way{Name: name, With: with, Read: func(r *http.Request) (string, error) {
+func accessor(name, with string, read func(c fiber.Ctx) (string, error)) adaptertest.Accessor {
+	return adaptertest.Accessor{Name: name, With: with, Read: func(r *http.Request) (string, error) {
 		value, err := read(r.Context().Value(fiberCtxKey{}).(fiber.Ctx))
 		return strings.Clone(value), err
 	}}
@@ -39,25 +39,25 @@ func bind[T tagged | untagged](from func(*fiber.Bind, any) error) func(fiber.Ctx
 	}
 }
 
-var ways = []adaptertest.Way{
-	way("Params", "param", func(c fiber.Ctx) (string, error) { return url.PathUnescape(c.Params("order")) }),
-	way("Query", "query", func(c fiber.Ctx) (string, error) { return c.Query("order"), nil }),
-	way("Queries", "query", func(c fiber.Ctx) (string, error) { return c.Queries()["order"], nil }),
-	way("FormValue", "query form json", func(c fiber.Ctx) (string, error) { return c.FormValue("order"), nil }),
-	way("Bind().Query", "query form json", bind[tagged]((*fiber.Bind).Query)),
-	way("Bind().Form", "query form", bind[tagged]((*fiber.Bind).Form)),
-	way("Bind().Body", "query form json", bind[tagged]((*fiber.Bind).Body)),
-	way("Bind().Body without tags", "query form json", bind[untagged]((*fiber.Bind).Body)),
-	way("Bind().JSON", "json", bind[tagged]((*fiber.Bind).JSON)),
-	way("json.Unmarshal", "json", func(c fiber.Ctx) (string, error) {
+var accessors = []adaptertest.Accessor{
+	accessor("Params", "param", func(c fiber.Ctx) (string, error) { return url.PathUnescape(c.Params("order")) }),
+	accessor("Query", "query", func(c fiber.Ctx) (string, error) { return c.Query("order"), nil }),
+	accessor("Queries", "query", func(c fiber.Ctx) (string, error) { return c.Queries()["order"], nil }),
+	accessor("FormValue", "query form json", func(c fiber.Ctx) (string, error) { return c.FormValue("order"), nil }),
+	accessor("Bind().Query", "query form json", bind[tagged]((*fiber.Bind).Query)),
+	accessor("Bind().Form", "query form", bind[tagged]((*fiber.Bind).Form)),
+	accessor("Bind().Body", "query form json", bind[tagged]((*fiber.Bind).Body)),
+	accessor("Bind().Body without tags", "query form json", bind[untagged]((*fiber.Bind).Body)),
+	accessor("Bind().JSON", "json", bind[tagged]((*fiber.Bind).JSON)),
+	accessor("json.Unmarshal", "json", func(c fiber.Ctx) (string, error) {
 		var v struct{ Order any }
 		if err := json.Unmarshal(c.Body(), &v); err != nil || v.Order == nil {
 			return "", err
 		}
 		return fmt.Sprint(v.Order), nil
 	}),
-	way("Cookies", "cookie", func(c fiber.Ctx) (string, error) { return c.Cookies("order"), nil }),
-	way("Bind().Cookie", "cookie", bind[tagged]((*fiber.Bind).Cookie)),
-	way("Get", "header", func(c fiber.Ctx) (string, error) { return c.Get("order"), nil }),
-	way("Bind().Header", "header", bind[tagged]((*fiber.Bind).Header)),
+	accessor("Cookies", "cookie", func(c fiber.Ctx) (string, error) { return c.Cookies("order"), nil }),
+	accessor("Bind().Cookie", "cookie", bind[tagged]((*fiber.Bind).Cookie)),
+	accessor("Get", "header", func(c fiber.Ctx) (string, error) { return c.Get("order"), nil }),
+	accessor("Bind().Header", "header", bind[tagged]((*fiber.Bind).Header)),
 }

@@ -17,12 +17,12 @@ import (
 	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 func TestTimeout_InsideTheLockKeepsTheKeyForOneTTL(t *testing.T) {
 	const ttl = time.Second
-	logged := adaptertest.CaptureLog(t)
+	logged := logtest.Capture(t)
 	locks := locktest.New(t)
 	finish := make(chan struct{})
 	defer close(finish)
@@ -81,7 +81,7 @@ func retryAfterTimeout(t *testing.T, onTimeout, respond fiber.Handler, opts ...f
 }
 
 func TestTimeout_OnTimeoutDoesNotDecideTheOutcome(t *testing.T) {
-	adaptertest.CaptureLog(t)
+	logtest.Capture(t)
 
 	for config, onTimeout := range map[string]fiber.Handler{
 		"none":           nil,

@@ -46,11 +46,11 @@ func TestWebsocket(t *testing.T) {
 			id := strconv.Itoa(order)
 			server := httptest.NewServer(handler)
 			defer server.Close()
-			conn, answer, err := websocket.DefaultDialer.Dial(strings.Replace(server.URL, "http", "ws", 1)+"/orders/"+id, nil)
+			conn, response, err := websocket.DefaultDialer.Dial(strings.Replace(server.URL, "http", "ws", 1)+"/orders/"+id, nil)
 			if err != nil {
-				t.Fatalf("%v: %+v", err, answer)
+				t.Fatalf("%v: %+v", err, response)
 			}
-			_ = answer.Body.Close()
+			_ = response.Body.Close()
 			defer conn.Close()
 			if _, err := locks.Acquire(t.Context(), "order:"+id); !errors.Is(err, core.ErrNotAcquired) {
 				t.Errorf("while it is open: %v", err)
@@ -74,7 +74,7 @@ func TestWebsocket(t *testing.T) {
 func echoOnce(w http.ResponseWriter, r *http.Request) {
 	conn, err := new(websocket.Upgrader).Upgrade(w, r, nil)
 	if err != nil {
-		return // it has answered
+		return // it has responded
 	}
 	defer conn.Close()
 	if kind, message, err := conn.ReadMessage(); err == nil {

@@ -91,7 +91,9 @@ func isCompressed(r *http.Request, body []byte) bool {
 
 	for i := 0; i < min(len(body), sampleSize); {
 		c, size := utf8.DecodeRune(body[i:])
-		if c == utf8.RuneError && size == 1 || unicode.IsControl(c) && !unicode.IsSpace(c) {
+		isInvalid := c == utf8.RuneError && size == 1
+		isControl := unicode.IsControl(c) && !unicode.IsSpace(c)
+		if isInvalid || isControl {
 			return true
 		}
 		i += size

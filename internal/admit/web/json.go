@@ -79,7 +79,8 @@ func findInJSON(valid []byte, path []string) (found [][]byte) {
 func (f field) inJSON(body []byte) ([]string, error) {
 	valid, err := validJSONPrefix(body)
 	isArray := bytes.HasPrefix(bytes.TrimLeft(body, jsonSpace), []byte("[")) // It has no fields.
-	if err != nil && len(valid) == 0 && !isArray && f.isMentionedIn(body) {
+	isUnreadable := err != nil && len(valid) == 0
+	if isUnreadable && !isArray && f.isMentionedIn(body) {
 		return nil, err // A more lenient decoder might read a value from it.
 	}
 

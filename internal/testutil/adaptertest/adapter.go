@@ -67,10 +67,10 @@ type Options struct {
 var ErrFailed = errors.New("failed")
 
 // Call calls an operation on an order. When ctx ends, the client disconnects.
-type Call func(ctx context.Context, op, id string) Answer
+type Call func(ctx context.Context, op, id string) Result
 
-// Answer is what the client gets.
-type Answer struct {
+// Result is what the client gets.
+type Result struct {
 	// Reason is why the call was rejected; 0 if the handler ran.
 	Reason admit.Reason
 	// Failed is set if the handler ran and failed.
@@ -85,4 +85,7 @@ type Answer struct {
 	Err error
 }
 
-func (a Answer) handled() bool { return a.Reason == 0 && !a.Failed && a.Err == nil }
+// Answer is an alias of Result.
+type Answer = Result
+
+func (a Result) handled() bool { return a.Reason == 0 && !a.Failed && a.Err == nil }

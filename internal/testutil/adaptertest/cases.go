@@ -11,6 +11,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // waitTimeout is how long a test waits for something that must happen.
@@ -58,17 +59,17 @@ func oneOfFiftyRuns(t *testing.T, a Adapter) {
 	var all sync.WaitGroup
 	for range 50 {
 		all.Go(func() {
-			switch answer := call(t.Context(), "pay", "42"); {
-			case answer.handled():
+			switch result := call(t.Context(), "pay", "42"); {
+			case result.handled():
 				handled.Add(1)
-			case answer.Reason == admit.Busy:
+			case result.Reason == admit.Busy:
 				busy.Add(1)
 			default:
-				t.Errorf("answer: %+v", answer)
+				t.Errorf("result: %+v", result)
 			}
 		})
 	}
-	eventually(t, "49 refusals", func() bool { return busy.Load() == 49 })
+	testwait.Until(t, "49 refusals", func() bool { return busy.Load() == 49 })
 	gate.open()
 	all.Wait()
 	if runs.Load() != 1 || handled.Load() != 1 {
@@ -86,14 +87,14 @@ func differentKeysRunConcurrently(t *testing.T, a Adapter) {
 	var all sync.WaitGroup
 	for _, id := range []string{"1", "2"} {
 		all.Go(func() {
-			if answer := call(t.Context(), "pay", id); !answer.handled() {
-				t.Errorf("order %s: %+v", id, answer)
+			if result := call(t.Context(), "pay", id); !result.handled() {
+				t.Errorf("order %s: %+v", id, result)
 			}
 		})
 	}
-	eventually(t, "both to run", func() bool { return runs.Load() == 2 })
-	if answer := call(t.Context(), "cancel", "1"); answer.Reason != admit.Busy {
-		t.Errorf("another operation on order 1: %+v, want busy", answer)
+	testwait.Until(t, "both to run", func() bool { return runs.Load() == 2 })
+	if result := call(t.Context(), "cancel", "1"); result.Reason != admit.Busy {
+		t.Errorf("another operation on order 1: %+v, want busy", result)
 	}
 	gate.open()
 	all.Wait()
@@ -112,13 +113,13 @@ func panicFreesKey(t *testing.T, a Adapter) {
 			return nil
 		},
 	})
-	if answer := call(t.Context(), "pay", "42"); !answer.Failed {
-		t.Errorf("the panic did not reach the recovery: %+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.Failed {
+		t.Errorf("the panic did not reach the recovery: %+v", result)
 	}
 	wantFree(t, locks, "order:42")
 	panics.Store(false)
-	if answer := call(t.Context(), "pay", "42"); !answer.handled() {
-		t.Errorf("afterwards: %+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.handled() {
+		t.Errorf("afterwards: %+v", result)
 	}
 }
 
@@ -140,8 +141,8 @@ func disconnectKeepsKey(t *testing.T, a Adapter) {
 	wait(t, running)
 	cancel()
 	wait(t, gone)
-	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Busy {
-		t.Errorf("while the handler runs: %+v, want busy", answer)
+	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Busy {
+		t.Errorf("while the handler runs: %+v, want busy", result)
 	}
 	close(finish)
 	wantFree(t, locks, "order:42")
@@ -169,10 +170,10 @@ func retryAdvice(t *testing.T, a Adapter) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			call := a.Serve(t, Service{Options: Options{Locker: c.locker, RetryAfter: c.set}, Handle: succeed})
-			answer := call(t.Context(), "pay", "42")
-			if roundedUp := (c.want + time.Second - 1).Truncate(time.Second); answer.RetryAfter != c.want &&
-				answer.RetryAfter != roundedUp {
-				t.Errorf("retry after %v, want %v: %+v", answer.RetryAfter, c.want, answer)
+			result := call(t.Context(), "pay", "42")
+			if roundedUp := (c.want + time.Second - 1).Truncate(time.Second); result.RetryAfter != c.want &&
+				result.RetryAfter != roundedUp {
+				t.Errorf("retry after %v, want %v: %+v", result.RetryAfter, c.want, result)
 			}
 		})
 	}
@@ -189,21 +190,21 @@ func cooldown(t *testing.T, a Adapter) {
 	for _, failure := range []error{ErrFailed, errors.New("the server's fault")} {
 		set(failure)
 		for range 2 {
-			if answer := call(t.Context(), "pay", "42"); !answer.Failed {
-				t.Errorf("after %v: %+v, want it to run at once", failure, answer)
+			if result := call(t.Context(), "pay", "42"); !result.Failed {
+				t.Errorf("after %v: %+v, want it to run at once", failure, result)
 			}
 		}
 	}
 	set(nil)
-	if answer := call(t.Context(), "pay", "42"); !answer.handled() {
-		t.Fatalf("first: %+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.handled() {
+		t.Fatalf("first: %+v", result)
 	}
-	answer := call(t.Context(), "pay", "42")
-	if answer.Reason != admit.Completed || answer.RetryAfter <= 50*time.Second || answer.RetryAfter > time.Minute {
-		t.Errorf("second: %+v, want completed, and what is left of a minute", answer)
+	result := call(t.Context(), "pay", "42")
+	if result.Reason != admit.Completed || result.RetryAfter <= 50*time.Second || result.RetryAfter > time.Minute {
+		t.Errorf("second: %+v, want completed, and what is left of a minute", result)
 	}
-	if answer := call(t.Context(), "pay", "43"); !answer.handled() {
-		t.Errorf("another order: %+v", answer)
+	if result := call(t.Context(), "pay", "43"); !result.handled() {
+		t.Errorf("another order: %+v", result)
 	}
 }
 
@@ -211,8 +212,8 @@ func backendDown(t *testing.T, a Adapter) {
 	for _, err := range []error{core.ErrUnavailable, core.ErrClosed, core.ErrTooManyWaiters,
 		fmt.Errorf("%w: %w", core.ErrUnavailable, context.DeadlineExceeded)} {
 		call := a.Serve(t, Service{Options: Options{Locker: RefusingLocker(err)}, Handle: succeed})
-		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Unavailable {
-			t.Errorf("%v: %+v, want unavailable", err, answer)
+		if result := call(t.Context(), "pay", "42"); result.Reason != admit.Unavailable {
+			t.Errorf("%v: %+v, want unavailable", err, result)
 		}
 	}
 }
@@ -220,8 +221,8 @@ func backendDown(t *testing.T, a Adapter) {
 func lockErrors(t *testing.T, a Adapter) {
 	for _, err := range []error{core.ErrConflict, core.ErrInvalidOption, core.ErrDenied, errors.New("of a Locker's own")} {
 		call := a.Serve(t, Service{Options: Options{Locker: RefusingLocker(err)}, Handle: succeed})
-		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Misuse {
-			t.Errorf("%v: %+v, want misuse", err, answer)
+		if result := call(t.Context(), "pay", "42"); result.Reason != admit.Misuse {
+			t.Errorf("%v: %+v, want misuse", err, result)
 		}
 	}
 }
@@ -259,10 +260,10 @@ func serverDeadline(t *testing.T, a Adapter) {
 		Deadline: 50 * time.Millisecond,
 	})
 	holder := hold(t, locks, "order:42")
-	answer := call(t.Context(), "pay", "42")
+	result := call(t.Context(), "pay", "42")
 	// On the wire a deadline may look like any other reason to come again later.
-	if answer.Reason != admit.Deadline && (answer.Reason != admit.Unavailable || answer.RetryAfter != time.Second) {
-		t.Errorf("%+v, want a rejection for the deadline", answer)
+	if result.Reason != admit.Deadline && (result.Reason != admit.Unavailable || result.RetryAfter != time.Second) {
+		t.Errorf("%+v, want a rejection for the deadline", result)
 	}
 	release(t, holder)
 }
@@ -273,15 +274,15 @@ func cooldownPerRoute(t *testing.T, a Adapter) {
 		call := a.Serve(t, Service{
 			Options: Options{Locker: a.locks(t), Cooldown: time.Minute, PerRoute: perRoute}, Handle: succeed,
 		})
-		if answer := call(t.Context(), "pay", order); !answer.handled() {
-			t.Fatalf("pay: %+v", answer)
+		if result := call(t.Context(), "pay", order); !result.handled() {
+			t.Fatalf("pay: %+v", result)
 		}
-		if answer := call(t.Context(), "cancel", order); !answer.handled() {
-			t.Errorf("cancel after pay, per route %v: %+v", perRoute, answer)
+		if result := call(t.Context(), "cancel", order); !result.handled() {
+			t.Errorf("cancel after pay, per route %v: %+v", perRoute, result)
 		}
 		for _, op := range []string{"pay", "cancel"} {
-			if answer := call(t.Context(), op, order); answer.Reason != admit.Completed {
-				t.Errorf("%s again, per route %v: %+v, want completed", op, perRoute, answer)
+			if result := call(t.Context(), op, order); result.Reason != admit.Completed {
+				t.Errorf("%s again, per route %v: %+v, want completed", op, perRoute, result)
 			}
 		}
 	}
@@ -303,17 +304,17 @@ func cooldownAndLock(t *testing.T, a Adapter) {
 		{"pay", map[string]admit.Reason{"pay": admit.Busy, "cancel": admit.Busy}},
 		{"cancel", map[string]admit.Reason{"pay": admit.Completed, "cancel": admit.Busy}},
 	} {
-		first := make(chan Answer, 1)
+		first := make(chan Result, 1)
 		go func() { first <- call(t.Context(), c.op, "42") }()
 		wait(t, running)
 		for op, want := range c.others {
-			if answer := call(t.Context(), op, "42"); answer.Reason != want {
-				t.Errorf("%s while %s runs: %+v, want %v", op, c.op, answer, want)
+			if result := call(t.Context(), op, "42"); result.Reason != want {
+				t.Errorf("%s while %s runs: %+v, want %v", op, c.op, result, want)
 			}
 		}
 		finish <- struct{}{}
-		if answer := <-first; !answer.handled() {
-			t.Errorf("%s: %+v", c.op, answer)
+		if result := <-first; !result.handled() {
+			t.Errorf("%s: %+v", c.op, result)
 		}
 	}
 }
@@ -321,7 +322,7 @@ func cooldownAndLock(t *testing.T, a Adapter) {
 func leaseLost(t *testing.T, a Adapter) {
 	locks := a.locks(t)
 	causes := make(chan error, 1)
-	var answers atomic.Bool
+	var responds atomic.Bool
 	call := a.Serve(t, Service{
 		Options: Options{Locker: locks, Cooldown: time.Minute, RetryAfter: 7 * time.Second,
 			Acquire: []core.Option{core.WithTTL(time.Second)}},
@@ -334,30 +335,30 @@ func leaseLost(t *testing.T, a Adapter) {
 			case <-time.After(waitTimeout):
 			}
 			causes <- context.Cause(ctx)
-			if answers.Load() {
+			if responds.Load() {
 				return nil
 			}
 			return ctx.Err()
 		},
 	})
-	for _, answered := range []bool{true, false} {
-		answers.Store(answered)
-		answer := call(t.Context(), "pay", "42")
+	for _, responded := range []bool{true, false} {
+		responds.Store(responded)
+		result := call(t.Context(), "pay", "42")
 		if cause := <-causes; !errors.Is(cause, core.ErrLost) {
 			t.Errorf("the context ended with %v, want ErrLost", cause)
 		}
-		if answered && !answer.handled() {
-			t.Errorf("the response was replaced: %+v", answer)
+		if responded && !result.handled() {
+			t.Errorf("the response was replaced: %+v", result)
 		}
-		if !answered && !answer.lost(7*time.Second) {
-			t.Errorf("a returned cancellation: %+v, want a retry after 7 s", answer)
+		if !responded && !result.lost(7*time.Second) {
+			t.Errorf("a returned cancellation: %+v, want a retry after 7 s", result)
 		}
 		wantFree(t, locks, "order:42")
 	}
 }
 
 // lost reports whether the client is advised to retry because a lock was lost.
-func (a Answer) lost(after time.Duration) bool {
+func (a Result) lost(after time.Duration) bool {
 	return (a.Reason == admit.Unavailable || a.Reason == admit.LeaseLost) && a.RetryAfter == after
 }
 
@@ -371,8 +372,8 @@ func handlerReportsLoss(t *testing.T, a Adapter) {
 			call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Cooldown: time.Minute},
 				Handle: func(context.Context, string) error { return returned }})
 			for range 2 {
-				if answer := call(t.Context(), "pay", "42"); !answer.lost(time.Second) {
-					t.Errorf("%v: %+v, want a retry", returned, answer)
+				if result := call(t.Context(), "pay", "42"); !result.lost(time.Second) {
+					t.Errorf("%v: %+v, want a retry", returned, result)
 				}
 			}
 		}
@@ -387,14 +388,14 @@ func degraded(t *testing.T, a Adapter) {
 	for _, refuse := range []bool{false, true} {
 		call := a.Serve(t, Service{Options: Options{Locker: locks, RefuseDegraded: refuse}, Handle: succeed})
 		for range 2 { // the second finds a key that the first has freed
-			answer := call(t.Context(), "pay", "42")
-			if refuse && answer.Reason != admit.Unavailable || !refuse && !answer.handled() {
-				t.Errorf("refuse %v: %+v", refuse, answer)
+			result := call(t.Context(), "pay", "42")
+			if refuse && result.Reason != admit.Unavailable || !refuse && !result.handled() {
+				t.Errorf("refuse %v: %+v", refuse, result)
 			}
 		}
 		holder := hold(t, locks, "order:42") // as another request that is about to be refused
-		if answer := call(t.Context(), "pay", "42"); refuse != (answer.Reason == admit.Unavailable) {
-			t.Errorf("refuse %v: a degraded lock is in the way: %+v", refuse, answer)
+		if result := call(t.Context(), "pay", "42"); refuse != (result.Reason == admit.Unavailable) {
+			t.Errorf("refuse %v: a degraded lock is in the way: %+v", refuse, result)
 		}
 		release(t, holder)
 	}
@@ -407,12 +408,12 @@ func waiterIsServed(t *testing.T, a Adapter) {
 		Options: Options{Locker: locker, Acquire: []core.Option{core.WithWait(waitTimeout)}}, Handle: succeed,
 	})
 	holder := hold(t, locks, "order:42")
-	answers := make(chan Answer, 1)
-	go func() { answers <- call(t.Context(), "pay", "42") }()
+	results := make(chan Result, 1)
+	go func() { results <- call(t.Context(), "pay", "42") }()
 	wait(t, locker.calls)
 	release(t, holder)
-	if answer := <-answers; !answer.handled() {
-		t.Errorf("%+v", answer)
+	if result := <-results; !result.handled() {
+		t.Errorf("%+v", result)
 	}
 }
 
@@ -426,8 +427,8 @@ func noLease(t *testing.T, a Adapter) {
 			return nil
 		},
 	})
-	if answer := call(t.Context(), "pay", "42"); !answer.handled() {
-		t.Errorf("%+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.handled() {
+		t.Errorf("%+v", result)
 	}
 }
 
@@ -436,11 +437,11 @@ func defaultLocker(t *testing.T, a Adapter) {
 	defer core.SetDefault(before)
 	call := a.Serve(t, Service{Handle: succeed})
 	core.SetDefault(nil)
-	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Misuse {
-		t.Errorf("without a locker: %+v, want misuse", answer)
+	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Misuse {
+		t.Errorf("without a locker: %+v, want misuse", result)
 	}
 	core.SetDefault(a.locks(t))
-	if answer := call(t.Context(), "pay", "42"); !answer.handled() {
-		t.Errorf("with the default one: %+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.handled() {
+		t.Errorf("with the default one: %+v", result)
 	}
 }

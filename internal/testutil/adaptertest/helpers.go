@@ -9,6 +9,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 func succeed(context.Context, string) error { return nil }
@@ -107,7 +108,7 @@ func release(t *testing.T, lease *core.Lease) {
 // wantFree waits until key is free, because a response may arrive before the release.
 func wantFree(t *testing.T, locks *core.Locks, key string) {
 	t.Helper()
-	eventually(t, key+" to be free", func() bool {
+	testwait.Until(t, key+" to be free", func() bool {
 		lease, err := locks.Acquire(t.Context(), key)
 		if err != nil {
 			return false
@@ -115,15 +116,6 @@ func wantFree(t *testing.T, locks *core.Locks, key string) {
 		release(t, lease)
 		return true
 	})
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(waitTimeout); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
 }
 
 func wait(t *testing.T, done <-chan struct{}) {

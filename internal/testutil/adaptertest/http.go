@@ -17,6 +17,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 // HTTP is an adapter for HTTP.
@@ -30,8 +31,8 @@ type HTTP struct {
 	// ReadsPlusAsSpace is set if the router decodes some plus signs in paths as spaces. Such a request
 	// is ambiguous and is rejected.
 	ReadsPlusAsSpace bool
-	// Ways are the usual ways of its handlers to read a value.
-	Ways []Way
+	// Accessors are the usual ways of its handlers to read a value.
+	Accessors []Accessor
 	// Buffered is set for a framework that is not built on net/http and sends a response only after
 	// its handler has returned. It neither streams nor sniffs, and an error replaces the response.
 	Buffered bool
@@ -179,8 +180,8 @@ func (h HTTP) adapter(proto string) Adapter {
 			})
 		}
 		service := start(t, proto, withDeadline(s.Deadline, h.Mount(t, routes...)))
-		return func(ctx context.Context, op, id string) Answer {
-			return service.do(ctx, http.MethodPost, "/orders/"+id+"/"+op, nil, nil).answer()
+		return func(ctx context.Context, op, id string) Result {
+			return service.do(ctx, http.MethodPost, "/orders/"+id+"/"+op, nil, nil).result()
 		}
 	}}
 }
@@ -226,7 +227,7 @@ func start(t *testing.T, proto string, handler http.Handler) *service {
 		}
 		handler.ServeHTTP(w, r)
 	}))
-	logged := &safeBuffer{}
+	logged := new(logtest.Buffer)
 	server.Config.ErrorLog = log.New(logged, "", 0)
 
 	// HTTP/2 runs without TLS, whose handshakes would take most of the suite's time.
@@ -282,8 +283,8 @@ func (s *service) do(ctx context.Context, method, target string, header http.Hea
 	return reply{status: res.StatusCode, header: res.Header, body: string(content), err: err}
 }
 
-func (r reply) answer() Answer {
-	a := Answer{Err: r.err, Replayed: r.header.Get("Idempotency-Replayed") == "true"}
+func (r reply) result() Result {
+	a := Result{Err: r.err, Replayed: r.header.Get("Idempotency-Replayed") == "true"}
 	if s, err := strconv.Atoi(r.header.Get("Retry-After")); err == nil {
 		a.RetryAfter = time.Duration(s) * time.Second
 	}

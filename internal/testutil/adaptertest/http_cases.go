@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"log/slog"
 	"mime/multipart"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 var httpCases = []struct {
@@ -113,7 +113,7 @@ var (
 func undeclaredParam(t *testing.T, h HTTP, proto string) {
 	locker := newKeyRecorder(t)
 	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("orderID"), Options: HTTPOptions{Options: Options{Locker: locker}}})
-	logged := CaptureLog(t)
+	logged := logtest.Capture(t)
 	got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil)
 	if got.status != http.StatusInternalServerError || len(locker.take()) != 0 {
 		t.Errorf("%+v, want 500", got)
@@ -361,7 +361,7 @@ func problemResponses(t *testing.T, h HTTP, proto string) {
 		{"misuse", RefusingLocker(errors.Join(core.ErrConflict, secret)), byParam("id"), 500, "Internal", "", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			CaptureLog(t)
+			logtest.Capture(t)
 			service := h.start(t, proto, Route{Path: "/o/:id", Key: c.key, Options: HTTPOptions{Options: Options{Locker: c.locker}}})
 			got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil)
 			if got.status != c.status || got.header.Get("Retry-After") != c.retry {
@@ -423,7 +423,7 @@ func disconnectAfterBodyLeavesQueue(t *testing.T, h HTTP, proto string) {
 				service.do(ctx, http.MethodPost, "/o/42", jsonType, strings.NewReader(`{"amount":1`+strings.Repeat(" ", c.filler)+"}"))
 			}()
 			wait(t, locker.calls)
-			time.Sleep(20 * time.Millisecond) // it may stand in the queue by now, or not: both are right
+			time.Sleep(20 * time.Millisecond) // it may or may not be in the queue by now
 			cancel()
 			wait(t, gone)
 			locker.wantCanceled(t)
@@ -539,32 +539,6 @@ func cooldownAroundARouter(t *testing.T, h HTTP, proto string) {
 
 // discardLogs keeps what the cases log on purpose out of the test's output.
 func discardLogs(t *testing.T) {
-	before := slog.Default()
+	logtest.Capture(t) // restores the logger afterwards
 	slog.SetDefault(slog.New(slog.DiscardHandler))
-	t.Cleanup(func() { slog.SetDefault(before) })
-}
-
-// CaptureLog returns what is logged from now on.
-func CaptureLog(t *testing.T) fmt.Stringer {
-	before, b := slog.Default(), &safeBuffer{}
-	slog.SetDefault(slog.New(slog.NewTextHandler(b, nil)))
-	t.Cleanup(func() { slog.SetDefault(before) })
-	return b
-}
-
-type safeBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (s *safeBuffer) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.Write(p)
-}
-
-func (s *safeBuffer) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.String()
 }

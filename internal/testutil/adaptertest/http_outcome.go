@@ -94,7 +94,7 @@ func encodedForAnotherClient(t *testing.T, h HTTP, proto string) {
 		"identity": false, "br": false, "gzip;q=0, *": false, "*; q=0": false, "": false,
 	} {
 		got := post("asked", acceptEncoding)
-		if isReplayed && got.body != first.body || !isReplayed && got.answer().Reason != admit.Completed {
+		if isReplayed && got.body != first.body || !isReplayed && got.result().Reason != admit.Completed {
 			t.Errorf("Accept-Encoding %q: %+v, want replayed %v", acceptEncoding, got, isReplayed)
 		}
 	}
@@ -153,7 +153,7 @@ func mismatchIsNeverStored(t *testing.T, h HTTP, proto string) {
 
 	for i, target := range []string{"/o/1", "/o/1", "/o/1?written", "/o/1?written"} {
 		got := service.do(t.Context(), http.MethodPost, target, withKey("k"), nil)
-		if got.status != http.StatusUnprocessableEntity || got.answer().Reason != admit.Mismatch || int(runs.Load()) != i+1 {
+		if got.status != http.StatusUnprocessableEntity || got.result().Reason != admit.Mismatch || int(runs.Load()) != i+1 {
 			t.Errorf("%s: %+v after %d runs, want a mismatch from run %d", target, got, runs.Load(), i+1)
 		}
 	}
@@ -196,7 +196,7 @@ func errorAfterResponse(t *testing.T, h HTTP, proto string) {
 		}))
 
 		service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil)
-		got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil).answer()
+		got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil).result()
 		if c.isReplayed && !(got.Replayed && got.Text == c.body) || !c.isReplayed && got.Reason != admit.Completed {
 			t.Errorf("%s: %+v, want replayed %v", name, got, c.isReplayed)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // replayRoute returns a route that replays under the client's Idempotency-Key.
@@ -186,9 +187,9 @@ func truncatedResponse(t *testing.T, h HTTP, proto string) {
 		}))
 		post := func() reply { return service.do(t.Context(), http.MethodPost, "/o/1", withKey(fmt.Sprint(i)), nil) }
 		if first := post(); first.err == nil {
-			t.Errorf("%q is a whole answer: %+v", sent, first)
+			t.Errorf("%q is a whole response: %+v", sent, first)
 		}
-		if again := post(); again.answer().Reason != admit.Completed || runs.Load() != 1 {
+		if again := post(); again.result().Reason != admit.Completed || runs.Load() != 1 {
 			t.Errorf("after %q: %+v in %d runs, want completed", sent, again, runs.Load())
 		}
 	}
@@ -443,7 +444,7 @@ func detachedHandler(t *testing.T, h HTTP, proto string) {
 				t.Errorf("the handler heard of it: %v", err)
 			}
 			if name == "replay" {
-				eventually(t, "the answer", func() bool {
+				testwait.Until(t, "the response", func() bool {
 					got := service.do(t.Context(), http.MethodPost, "/o/1", nil, nil)
 					return got.status == http.StatusOK && len(got.body) > 2000 && len(got.body)%1000 == 0
 				})

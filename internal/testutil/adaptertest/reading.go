@@ -13,8 +13,8 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Way is a usual way in which a framework's handlers read a value.
-type Way struct {
+// Accessor is a usual way in which a framework's handlers read a value.
+type Accessor struct {
 	// Name is what a handler calls.
 	Name string
 	// With lists the key functions that suit such a handler: "param", "query", "form", "json",
@@ -97,7 +97,7 @@ func RunReading(t *testing.T, h HTTP) {
 		}
 	}
 
-	for _, way := range h.Ways {
+	for _, way := range h.Accessors {
 		for from := range strings.FieldsSeq(way.With) {
 			if accepted[from] < 10 {
 				t.Errorf("%s: only %d requests were admitted", from, accepted[from])
@@ -127,11 +127,11 @@ func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string
 	var failed error
 	type pair struct {
 		from    string
-		way     Way
+		way     Accessor
 		service http.Handler
 	}
 	var pairs []pair
-	for _, way := range h.Ways {
+	for _, way := range h.Accessors {
 		for from := range strings.FieldsSeq(way.With) {
 			var routes []Route
 			for _, method := range methods {

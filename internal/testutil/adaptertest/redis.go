@@ -38,15 +38,15 @@ func RunHTTPOnRedis(t *testing.T, h HTTP) {
 	Run(t, a)
 	t.Run("the server is down", func(t *testing.T) {
 		call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), RetryAfter: 3 * time.Second}, Handle: succeed})
-		if answer := call(t.Context(), "pay", "42"); !answer.handled() {
-			t.Fatalf("%+v", answer)
+		if result := call(t.Context(), "pay", "42"); !result.handled() {
+			t.Fatalf("%+v", result)
 		}
 		server.Kill()
-		if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Unavailable || answer.RetryAfter != 3*time.Second {
-			t.Errorf("%+v, want unavailable", answer)
+		if result := call(t.Context(), "pay", "42"); result.Reason != admit.Unavailable || result.RetryAfter != 3*time.Second {
+			t.Errorf("%+v, want unavailable", result)
 		}
 	})
-	t.Run("keys as they stand in Redis", func(t *testing.T) {
+	t.Run("key names in Redis", func(t *testing.T) {
 		server.Restart()
 		service := h.start(t, "HTTP/1.1", Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: a.locks(t)}},
 			Handler: func(w http.ResponseWriter, r *http.Request) error {

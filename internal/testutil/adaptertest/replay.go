@@ -11,6 +11,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // In these cases the order's ID stands for the client's idempotency key.
@@ -33,7 +34,7 @@ var replayCases = []struct {
 
 const keep = time.Hour
 
-func (a Answer) isReplayOf(first Answer) bool {
+func (a Result) isReplayOf(first Result) bool {
 	return a.handled() && a.Replayed && a.Text == first.Text
 }
 
@@ -42,23 +43,23 @@ func duplicatesGetOneResponse(t *testing.T, a Adapter) {
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, Acquire: []core.Option{core.WithWait(waitTimeout)}},
 		Handle: func(context.Context, string) error {
 			runs.Add(1)
-			time.Sleep(20 * time.Millisecond) // others come meanwhile, or later: both are right
+			time.Sleep(20 * time.Millisecond) // others may arrive meanwhile or later
 			return nil
 		}})
-	answers := make(chan Answer, 50)
+	results := make(chan Result, 50)
 	for range 2 {
 		var all sync.WaitGroup
 		for range 50 {
-			all.Go(func() { answers <- call(t.Context(), "pay", "42") })
+			all.Go(func() { results <- call(t.Context(), "pay", "42") })
 		}
 		all.Wait()
 		replayed := 0
 		for range 50 {
-			answer := <-answers
-			if !answer.handled() || answer.Text != "run 1" {
-				t.Errorf("%+v, want the first response", answer)
+			result := <-results
+			if !result.handled() || result.Text != "run 1" {
+				t.Errorf("%+v, want the first response", result)
 			}
-			if answer.Replayed {
+			if result.Replayed {
 				replayed++
 			}
 		}
@@ -66,8 +67,8 @@ func duplicatesGetOneResponse(t *testing.T, a Adapter) {
 			t.Errorf("%d runs, %d responses were marked as replayed", runs.Load(), replayed)
 		}
 	}
-	if answer := call(t.Context(), "pay", "43"); answer.Text != "run 2" || answer.Replayed {
-		t.Errorf("another key: %+v", answer)
+	if result := call(t.Context(), "pay", "43"); result.Text != "run 2" || result.Replayed {
+		t.Errorf("another key: %+v", result)
 	}
 }
 
@@ -78,16 +79,16 @@ func busyDuringFirstRequest(t *testing.T, a Adapter) {
 		<-finish
 		return nil
 	}})
-	first := make(chan Answer, 1)
+	first := make(chan Result, 1)
 	go func() { first <- call(t.Context(), "pay", "42") }()
 	wait(t, running)
-	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Busy || answer.RetryAfter != time.Second {
-		t.Errorf("meanwhile: %+v, want busy", answer)
+	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Busy || result.RetryAfter != time.Second {
+		t.Errorf("meanwhile: %+v, want busy", result)
 	}
 	close(finish)
-	answer := <-first
-	if again := call(t.Context(), "pay", "42"); !again.isReplayOf(answer) {
-		t.Errorf("%+v, and then %+v", answer, again)
+	result := <-first
+	if again := call(t.Context(), "pay", "42"); !again.isReplayOf(result) {
+		t.Errorf("%+v, and then %+v", result, again)
 	}
 }
 
@@ -100,18 +101,18 @@ func mismatchIsImmediate(t *testing.T, a Adapter) {
 			<-finish
 			return nil
 		}})
-	first := make(chan Answer, 1)
+	first := make(chan Result, 1)
 	go func() { first <- call(t.Context(), "pay", "42") }()
 	wait(t, running)
 	wantMismatch := func(when string) {
-		if answer := call(t.Context(), "cancel", "42"); answer.Reason != admit.Mismatch || answer.RetryAfter != 0 {
-			t.Errorf("%s the first: %+v, want a mismatch", when, answer)
+		if result := call(t.Context(), "cancel", "42"); result.Reason != admit.Mismatch || result.RetryAfter != 0 {
+			t.Errorf("%s the first: %+v, want a mismatch", when, result)
 		}
 	}
 	wantMismatch("during")
 	close(finish)
-	if answer := <-first; !answer.handled() {
-		t.Errorf("the first: %+v", answer)
+	if result := <-first; !result.handled() {
+		t.Errorf("the first: %+v", result)
 	}
 	wantMismatch("after")
 }
@@ -134,9 +135,9 @@ func failureFreesKey(t *testing.T, a Adapter) {
 	var failed, handled atomic.Int32
 	for range 10 {
 		all.Go(func() {
-			if answer := call(t.Context(), "pay", "42"); answer.Failed {
+			if result := call(t.Context(), "pay", "42"); result.Failed {
 				failed.Add(1)
-			} else if answer.handled() && answer.Text == "run 1" {
+			} else if result.handled() && result.Text == "run 1" {
 				handled.Add(1)
 			}
 		})
@@ -155,11 +156,11 @@ func replayPanics(t *testing.T, a Adapter) {
 		}
 		return nil
 	}})
-	if answer := call(t.Context(), "pay", "42"); !answer.Failed {
-		t.Errorf("the panic did not reach the recovery: %+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.Failed {
+		t.Errorf("the panic did not reach the recovery: %+v", result)
 	}
-	if answer := call(t.Context(), "pay", "42"); !answer.handled() || answer.Replayed {
-		t.Errorf("afterwards: %+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.handled() || result.Replayed {
+		t.Errorf("afterwards: %+v", result)
 	}
 }
 
@@ -182,10 +183,10 @@ func continuesAfterDisconnect(t *testing.T, a Adapter) {
 	wait(t, running)
 	hangUp()
 	wait(t, gone)
-	time.Sleep(20 * time.Millisecond) // the server may know by now, or not: both are right
+	time.Sleep(20 * time.Millisecond) // the server may or may not have noticed by now
 	close(finish)
-	if answer := call(t.Context(), "pay", "42"); !answer.handled() || !answer.Replayed || runs.Load() != 1 {
-		t.Errorf("%+v after %d runs", answer, runs.Load())
+	if result := call(t.Context(), "pay", "42"); !result.handled() || !result.Replayed || runs.Load() != 1 {
+		t.Errorf("%+v after %d runs", result, runs.Load())
 	}
 }
 
@@ -244,11 +245,11 @@ func detachedHandlerEnds(t *testing.T, a Adapter) {
 
 func tooLarge(t *testing.T, a Adapter) {
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, MaxReplay: 1}, Handle: succeed})
-	if answer := call(t.Context(), "pay", "42"); !answer.handled() || answer.Text != "run 1" {
-		t.Errorf("the first has its answer: %+v", answer)
+	if result := call(t.Context(), "pay", "42"); !result.handled() || result.Text != "run 1" {
+		t.Errorf("the first: %+v", result)
 	}
-	if answer := call(t.Context(), "pay", "42"); answer.Reason != admit.Completed || answer.RetryAfter != 0 {
-		t.Errorf("%+v, want completed, and no advice to retry", answer)
+	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Completed || result.RetryAfter != 0 {
+		t.Errorf("%+v, want completed, and no advice to retry", result)
 	}
 }
 
@@ -337,12 +338,12 @@ func noExtraRoundTrip(t *testing.T, a Adapter) {
 	call := a.Serve(t, Service{Options: Options{Locker: locks, Replay: keep}, Handle: succeed})
 	for i, want := range []int32{2, 1, 1} { // the lock is acquired and released, then only looked up
 		before := store.roundTrips.Load()
-		answer := call(t.Context(), "pay", "42")
+		result := call(t.Context(), "pay", "42")
 
 		// On a loaded machine the response may overtake the release.
-		eventually(t, "the round trips", func() bool { return store.roundTrips.Load()-before >= want })
-		if !answer.handled() || store.roundTrips.Load()-before != want {
-			t.Errorf("request %d: %+v in %d round trips, want %d", i+1, answer, store.roundTrips.Load()-before, want)
+		testwait.Until(t, "the round trips", func() bool { return store.roundTrips.Load()-before >= want })
+		if !result.handled() || store.roundTrips.Load()-before != want {
+			t.Errorf("request %d: %+v in %d round trips, want %d", i+1, result, store.roundTrips.Load()-before, want)
 		}
 	}
 	if err := locks.Close(t.Context()); err != nil {

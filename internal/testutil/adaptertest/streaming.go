@@ -91,6 +91,6 @@ func upgrade(t *testing.T, h HTTP, proto string) {
 			t.Errorf("echo: %q, %v", line, err)
 		}
 		_ = res.Body.Close()
-		wantFree(t, locks, "id:42") // a connection is no answer: it never cools down, nor is it kept
+		wantFree(t, locks, "id:42") // a connection is not a response, so it is never a success
 	}
 }
