@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/latchkit/latchkit/core"
@@ -23,10 +24,16 @@ type request struct {
 }
 
 func (h HTTP) table(t *testing.T, proto string, requests []request) {
+	// One server and connection serve all rows.
+	var current atomic.Pointer[http.Handler]
+	service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*current.Load()).ServeHTTP(w, r) }))
+
 	for _, q := range requests {
 		t.Run(q.name, func(t *testing.T) {
 			q.check(t, func(route Route, target string) reply {
-				return h.start(t, proto, route).do(t.Context(), http.MethodPost, target, q.header, strings.NewReader(q.body))
+				handler := h.Mount(t, route)
+				current.Store(&handler)
+				return service.do(t.Context(), http.MethodPost, target, q.header, strings.NewReader(q.body))
 			})
 		})
 	}
