@@ -43,11 +43,14 @@ func (r *request) loadWholeBody() error {
 	}
 
 	// An outer middleware that has asked for a form value has used up a streamed multipart body.
-	isStream, state := r.c.Request().IsBodyStream(), r.formState()
-	if isStream && state == formBroken {
-		r.PostForm = url.Values{} // as net/http leaves it, so that web names the cause
-	}
-	if isStream && state != formParsed {
+	isStream := r.c.Request().IsBodyStream()
+	isStreamParsed := isStream && r.hasParsedForm()
+	if isStream && !isStreamParsed {
+		// A failed attempt leaves no trace in fasthttp. This is the one that it leaves in net/http, so
+		// web takes a multipart body that is gone for a broken form.
+		if r.isMultipart() {
+			r.PostForm = url.Values{}
+		}
 		if err := r.bufferStream(); err != nil {
 			return err
 		}
@@ -55,7 +58,7 @@ func (r *request) loadWholeBody() error {
 
 	// By default fasthttp parses a multipart body before any handler runs, and keeps only the result.
 	isPreParsed := r.isMultipart() && !r.c.App().Config().DisablePreParseMultipartForm
-	if isPreParsed || isStream && state == formParsed {
+	if isPreParsed || isStreamParsed {
 		if err := r.loadParsedForm(); err != nil {
 			return err
 		}
@@ -99,34 +102,16 @@ func (r *request) isMultipart() bool {
 	return r.Body != nil && strings.HasPrefix(strings.ToLower(r.Header.Get(fiber.HeaderContentType)), fiber.MIMEMultipartForm)
 }
 
-// formState says whether fasthttp has parsed a multipart body.
-type formState uint8
-
-const (
-	formUnread formState = iota
-	formParsed
-	formBroken
-)
-
-// formState looks at fasthttp's private fields, because asking for the form would parse it.
-// TestReplay_StreamedFormParsedByOuterMiddleware notices if a release renames them.
-func (r *request) formState() formState {
+// hasParsedForm reports whether fasthttp has parsed a multipart body. It looks at a private field,
+// because asking for the form would parse it. TestReplay_StreamedFormParsedByOuterMiddleware notices
+// if a release renames the field.
+func (r *request) hasParsedForm() bool {
 	if !r.isMultipart() {
-		return formUnread
+		return false
 	}
 
-	isSet := func(name string) bool {
-		field := reflect.ValueOf(r.c.Request()).Elem().FieldByName(name)
-		return field.IsValid() && !field.IsZero()
-	}
-	switch {
-	case isSet("multipartForm"):
-		return formParsed
-	case isSet("multipartFormBoundary"):
-		return formBroken
-	default:
-		return formUnread
-	}
+	field := reflect.ValueOf(r.c.Request()).Elem().FieldByName("multipartForm")
+	return field.IsValid() && !field.IsZero()
 }
 
 // loadParsedForm encodes the parsed form again, with its fields sorted. fasthttp would encode it in
