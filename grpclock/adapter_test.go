@@ -26,9 +26,9 @@ func TestAdapterSuite(t *testing.T) {
 	t.Run("unary", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
 			shop := startSuiteShop(t, s, byField)
-			return func(ctx context.Context, op, id string) adaptertest.Answer {
+			return func(ctx context.Context, op, id string) adaptertest.Result {
 				text, replayed, err := shop.callForText(ctx, operations[op], order(id))
-				got := toAnswer(err)
+				got := toResult(err)
 				got.Text, got.Replayed = text, replayed
 				return got
 			}
@@ -37,17 +37,17 @@ func TestAdapterSuite(t *testing.T) {
 	t.Run("stream by its first message", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
 			shop := startSuiteShop(t, s, byField)
-			return func(ctx context.Context, op, id string) adaptertest.Answer {
-				return toAnswer(waitForEnd(shop.openStream(ctx, streams[op], order(id))))
+			return func(ctx context.Context, op, id string) adaptertest.Result {
+				return toResult(waitForEnd(shop.openStream(ctx, streams[op], order(id))))
 			}
 		}})
 	})
 	t.Run("stream by its metadata", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
 			shop := startSuiteShop(t, s, byMetadata)
-			return func(ctx context.Context, op, id string) adaptertest.Answer {
+			return func(ctx context.Context, op, id string) adaptertest.Result {
 				ctx = metadata.AppendToOutgoingContext(ctx, "order-id", id)
-				return toAnswer(waitForEnd(shop.openStream(ctx, streams[op], `{}`)))
+				return toResult(waitForEnd(shop.openStream(ctx, streams[op], `{}`)))
 			}
 		}})
 	})
@@ -139,8 +139,8 @@ var reasons = map[string]admit.Reason{
 	grpclock.ReasonLeaseLost:   admit.LeaseLost,
 }
 
-// toAnswer converts a status for the shared suite.
-func toAnswer(err error) (a adaptertest.Answer) {
+// toResult converts a status for the shared suite.
+func toResult(err error) (a adaptertest.Result) {
 	if err == nil {
 		return a
 	}

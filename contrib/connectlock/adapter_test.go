@@ -20,30 +20,30 @@ func TestAdapterSuite(t *testing.T) {
 	t.Run("unary", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
 			s := startSuiteShop(t, service, byOrder)
-			return func(ctx context.Context, op, id string) adaptertest.Answer {
+			return func(ctx context.Context, op, id string) adaptertest.Result {
 				resp, err := s.client("/shop.Orders/"+op).CallUnary(ctx, newRequest(id))
 				if err != nil {
-					return toAnswer(err)
+					return toResult(err)
 				}
-				return adaptertest.Answer{Text: resp.Msg.Value, Replayed: resp.Header().Get("Idempotency-Replayed") == "true"}
+				return adaptertest.Result{Text: resp.Msg.Value, Replayed: resp.Header().Get("Idempotency-Replayed") == "true"}
 			}
 		}})
 	})
 	t.Run("stream by its first message", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
 			s := startSuiteShop(t, service, byOrder)
-			return func(ctx context.Context, op, id string) adaptertest.Answer {
-				return toAnswer(upload(s.client("/shop.Uploads/"+op, connect.WithGRPC()).CallClientStream(ctx), id))
+			return func(ctx context.Context, op, id string) adaptertest.Result {
+				return toResult(upload(s.client("/shop.Uploads/"+op, connect.WithGRPC()).CallClientStream(ctx), id))
 			}
 		}})
 	})
 	t.Run("stream by its header", func(t *testing.T) {
 		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
 			s := startSuiteShop(t, service, connectlock.Named("order", connectlock.Header("Order-Id")))
-			return func(ctx context.Context, op, id string) adaptertest.Answer {
+			return func(ctx context.Context, op, id string) adaptertest.Result {
 				stream := s.client("/shop.Uploads/"+op, connect.WithGRPCWeb()).CallClientStream(ctx)
 				stream.RequestHeader().Set("Order-Id", id)
-				return toAnswer(upload(stream, ""))
+				return toResult(upload(stream, ""))
 			}
 		}})
 	})
@@ -117,7 +117,7 @@ var reasons = map[string]admit.Reason{
 	connectlock.ReasonLeaseLost:   admit.LeaseLost,
 }
 
-func toAnswer(err error) adaptertest.Answer {
+func toResult(err error) adaptertest.Result {
 	reason, retryAfter := rejectionDetails(err)
-	return adaptertest.Answer{Reason: reasons[reason], RetryAfter: retryAfter, Failed: err != nil && reason == ""}
+	return adaptertest.Result{Reason: reasons[reason], RetryAfter: retryAfter, Failed: err != nil && reason == ""}
 }

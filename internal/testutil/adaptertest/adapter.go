@@ -85,7 +85,4 @@ type Result struct {
 	Err error
 }
 
-// Answer is an alias of Result.
-type Answer = Result
-
 func (a Result) handled() bool { return a.Reason == 0 && !a.Failed && a.Err == nil }
