@@ -404,7 +404,7 @@ func ExampleDebugHandler() {
 
 func ExampleWithDebugKeys() {
 	locks, _ := core.New(core.Local())
-	lease, _ := locks.Acquire(context.Background(), "patient:4711")
+	lease, _ := locks.Acquire(context.Background(), "patient:jane.doe")
 	defer lease.Release(context.Background())
 	handler := httplock.DebugHandler(locks, httplock.WithDebugKeys(func(key string) string {
 		class, _, _ := strings.Cut(key, ":")
@@ -414,6 +414,6 @@ func ExampleWithDebugKeys() {
 	r.Header.Set("Accept", "application/json")
 	w := httptest.NewRecorder()
 	handler.ServeHTTP(w, r)
-	fmt.Println(strings.Contains(w.Body.String(), `"key":"patient"`), strings.Contains(w.Body.String(), "4711"))
+	fmt.Println(strings.Contains(w.Body.String(), `"key":"patient"`), strings.Contains(w.Body.String(), "jane.doe"))
 	// Output: true false
 }
