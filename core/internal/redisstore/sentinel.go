@@ -40,7 +40,7 @@ func failoverOptions(client *redis.Client) *redis.FailoverOptions {
 	}
 
 	type closure struct {
-		code     uintptr
+		_        uintptr // the code
 		failover *struct{ options *redis.FailoverOptions }
 	}
 	return (*(**closure)(unsafe.Pointer(&dialer))).failover.options
