@@ -28,13 +28,14 @@ func Wrap(b core.Backend, opts ...Option) core.Backend {
 	s.require(b != nil, "Wrap", nil, "a Backend")
 
 	return &Backend{
-		remote:   b,
-		local:    core.Local(),
-		settings: s,
-		guard:    usercode.Guard{Logger: cmp.Or(s.logger, slog.Default())},
-		nodes:    map[string]*node{},
-		holds:    newHoldTable(),
-		failOpen: map[string]time.Time{},
+		remote:          b,
+		remoteIsBuiltIn: isBuiltIn(b),
+		local:           core.Local(),
+		settings:        s,
+		guard:           usercode.Guard{Logger: cmp.Or(s.logger, slog.Default())},
+		nodes:           map[string]*node{},
+		holds:           newHoldTable(),
+		failOpen:        map[string]time.Time{},
 	}
 }
 
@@ -48,6 +49,8 @@ type Backend struct {
 	local    driver.Backend
 	settings settings
 	guard    usercode.Guard // for every call of user code
+
+	remoteIsBuiltIn bool // so its calls return within driver.TripLimit
 
 	// Each receiver has its own queue, so that a blocked one does not hold up the others.
 	engineEvents callQueue

@@ -45,19 +45,29 @@ var errReleaseTimeout = fmt.Errorf("%w: the backend did not confirm the release 
 // Release implements [driver.Backend]. It returns [driver.ErrLater] for a completion that cannot
 // be stored yet, and the engine repeats the call until it can.
 //
-// It returns within [driver.TripLimit] even if the wrapped backend or a callback does not. The
+// It returns within [driver.TripLimit] even during a resync, or if a custom backend blocks. The
 // release then goes on in the background.
 func (b *Backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
-	r := &release{hold: h, after: after, isRetry: after.Late}
+	r := release{hold: h, after: after, isRetry: after.Late}
+
+	// A goroutine would double the fallback's cost, so it is used only if the call could overrun.
+	if b.remoteIsBuiltIn {
+		if r.node = b.lockSyncedNode(h.Key, 0); r.node != nil {
+			return b.releaseAndUnlock(ctx, &r)
+		}
+	}
+	return b.releaseWithTimeout(ctx, r)
+}
+
+func (b *Backend) releaseWithTimeout(ctx context.Context, r release) (others bool, err error) {
 	done := make(chan struct{})
 	stack.Go(func() {
 		defer close(done)
 
 		// During a resync, a merely local release would not learn that another process has taken the
 		// key, and would leave the key locked if this process exits.
-		r.node = b.lockSyncedNode(h.Key, noTimeout)
-		r.breakerOpen = r.node.servesLocallyLocked()
-		r.othersWait, r.err = b.releaseAndUnlock(ctx, r)
+		r.node = b.lockSyncedNode(r.hold.Key, noTimeout)
+		r.othersWait, r.err = b.releaseAndUnlock(ctx, &r)
 	})
 
 	timer := time.NewTimer(releaseTimeout)
@@ -72,6 +82,7 @@ func (b *Backend) Release(ctx context.Context, h driver.Hold, after driver.After
 
 // releaseAndUnlock does the local half of r, unlocks b.mu, and does the remote half.
 func (b *Backend) releaseAndUnlock(ctx context.Context, r *release) (others bool, err error) {
+	r.breakerOpen = r.node.servesLocallyLocked()
 	own := b.holds.find(r.hold)
 	storedByResync := own != nil && own.completionStored
 	if r.isRetry && storedByResync && !r.breakerOpen {

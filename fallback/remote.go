@@ -3,9 +3,20 @@ package fallback
 import (
 	"context"
 	"fmt"
+	"reflect"
+	"strings"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 )
+
+// isBuiltIn reports whether b is one of the backends of package core. It goes by the type's package,
+// because a custom backend that embeds one would inherit a marker method.
+func isBuiltIn(b driver.Backend) bool {
+	t := reflect.TypeOf(b)
+	internal := reflect.TypeFor[core.Locks]().PkgPath() + "/internal/"
+	return t != nil && t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), internal)
+}
 
 // The wrapped backend may be user code. These methods turn its panic into an error, because probes,
 // resyncs and releases call it on goroutines where a panic would end the process.
