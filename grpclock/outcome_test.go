@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/tap"
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/emptypb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
@@ -227,14 +228,14 @@ func (c nestedContext) Value(key any) any { return c.Context.Value(key) }
 func TestWithReplay_CompressorFunctions(t *testing.T) {
 	t.Parallel()
 	check := func(ctx context.Context) error {
-		for range 100 {
+		for depth := range 50 {
+			if names, err := grpc.ClientSupportedCompressors(ctx); !slices.Contains(names, gzip.Name) {
+				t.Errorf("depth %d: the client's compressors are %q (%v)", depth, names, err)
+			}
+			if err := grpc.SetSendCompressor(ctx, gzip.Name); err != nil {
+				t.Errorf("depth %d: %v", depth, err)
+			}
 			ctx = nestedContext{ctx}
-		}
-		if names, err := grpc.ClientSupportedCompressors(ctx); !slices.Contains(names, gzip.Name) {
-			t.Errorf("the client's compressors are %q (%v)", names, err)
-		}
-		if err := grpc.SetSendCompressor(ctx, gzip.Name); err != nil {
-			t.Error(err)
 		}
 
 		stream, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ SendCompress() string })
@@ -430,20 +431,89 @@ func TestStream_OutcomeAfterClientLeft(t *testing.T) {
 	}
 }
 
-// A client whose message is too large has not left. It must be able to try again with a smaller one.
-func TestStream_OversizedMessageIsFailure(t *testing.T) {
+// validatingStream refuses a message for order 0, as a validating interceptor does.
+type validatingStream struct{ grpc.ServerStream }
+
+func (s validatingStream) RecvMsg(m any) error {
+	if err := s.ServerStream.RecvMsg(m); err != nil {
+		return err
+	}
+	if key, _ := byOrder(s.Context(), m); key == "order.id:0" {
+		return status.Error(codes.InvalidArgument, "order 0 does not exist")
+	}
+	return nil
+}
+
+// A client whose message was refused has not left. It must be able to try again with a correct one.
+func TestStream_RefusedMessageIsFailure(t *testing.T) {
 	t.Parallel()
+	validate := func(srv any, ss grpc.ServerStream, _ *grpc.StreamServerInfo, h grpc.StreamHandler) error {
+		return h(srv, validatingStream{ss})
+	}
 	lock := grpclock.StreamServerInterceptor(byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithCooldown(time.Hour), waitForLock)
 	s := startServer(t, handlers{stream: func(ss grpc.ServerStream) error {
 		if err := errors.Join(receive(ss), ss.SendMsg(&emptypb.Empty{})); err != nil {
 			return err
 		}
 		return receive(ss)
-	}}, []grpc.ServerOption{grpc.StreamInterceptor(lock), grpc.MaxRecvMsgSize(100)})
+	}}, []grpc.ServerOption{grpc.ChainStreamInterceptor(validate, lock), grpc.MaxRecvMsgSize(100)})
 
-	oversized := fmt.Sprintf(`{"card":"%0200d"}`, 7)
-	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"), oversized)), codes.ResourceExhausted, "")
-	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"), `{"card":"7"}`)), codes.OK, "")
+	for name, c := range map[string]struct {
+		message any
+		code    codes.Code
+	}{
+		"too large": {payRequest(t, shopProto, fmt.Sprintf(`{"card":"%0200d"}`, 7)), codes.ResourceExhausted},
+		"malformed": {wrapperspb.Bytes([]byte{0xff}), codes.Internal},
+		"invalid":   {payRequest(t, shopProto, order("0")), codes.InvalidArgument},
+	} {
+		t.Run(name, func(t *testing.T) {
+			first := s.openFollow(t.Context(), order(name))
+			if err := first.SendMsg(c.message); err != nil {
+				t.Fatal(err)
+			}
+			wantStatus(t, waitForEnd(first), c.code, "")
+			wantStatus(t, waitForEnd(s.openFollow(t.Context(), order(name), `{"card":"7"}`)), codes.OK, "")
+		})
+	}
+}
+
+// An outer lock that has lost its lease withholds messages. That does not complete an inner lock's key.
+func TestStream_OuterLeaseLostIsFailure(t *testing.T) {
+	t.Parallel()
+	locks := locktest.New(t)
+	lock := grpclock.WithLocker(locks)
+	var runs atomic.Int32
+	s := startServer(t, handlers{stream: func(ss grpc.ServerStream) error {
+		if err := errors.Join(receive(ss), ss.SendMsg(&emptypb.Empty{})); err != nil || runs.Add(1) > 1 {
+			return err
+		}
+		_ = locks.ForceRelease(t.Context(), "tenant:1")
+		<-ss.Context().Done()
+		return status.Errorf(codes.Internal, "receive: %v", receive(ss))
+	}}, lockTenantThenOrder([]grpclock.Option{lock, waitForLock}, []grpclock.Option{lock, waitForLock, grpclock.WithCooldown(time.Hour)}))
+
+	wantStatus(t, waitForEnd(s.openFollow(withMetadata("tenant", "1"), order("42"), order("42"))), codes.Internal, "")
+	wantStatus(t, waitForEnd(s.openFollow(withMetadata("tenant", "1"), order("42"))), codes.OK, "")
+}
+
+// WithSuccess can keep a stream resumable, because its context shows that the client has left.
+func TestStream_WithSuccessKeepsItResumable(t *testing.T) {
+	t.Parallel()
+	first, leave := context.WithCancel(t.Context())
+	defer leave()
+	var runs atomic.Int32
+	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
+		if err := errors.Join(receive(ss), ss.SendMsg(&emptypb.Empty{})); err != nil || runs.Add(1) > 1 {
+			return err
+		}
+		leave()
+		return receive(ss)
+	}}, byOrder, grpclock.WithLocker(locktest.New(t)), grpclock.WithReplay(time.Hour), waitForLock,
+		grpclock.WithSuccess(func(ctx context.Context, _ any, err error) bool { return err == nil && ctx.Err() == nil }))
+
+	wantStatus(t, waitForEnd(s.openFollow(first, order("42"))), codes.Canceled, "")
+	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"))), codes.OK, "")
+	wantStatus(t, waitForEnd(s.openFollow(t.Context(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
 }
 
 // A handler that tests for io.EOF must not take a closed Redis connection for an empty stream.

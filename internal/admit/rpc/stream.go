@@ -50,9 +50,9 @@ type Stream struct {
 	lockedKeys []string // the keys of parts in the first message
 
 	// These decide the outcome. The order in which they are set does not matter.
-	sendAttempted   atomic.Bool
-	broken          atomic.Bool // a send or a receive failed, and not because the lease ended
-	requestTooLarge atomic.Bool // the framework refused a message from the client
+	sendAttempted  atomic.Bool
+	broken         atomic.Bool // a send failed, or a receive was cut off and not because a lease ended
+	messageRefused atomic.Bool // the framework or an outer interceptor refused a message from the client
 
 	mu        sync.Mutex
 	ctx       context.Context         // parent, and then a child of the admission's context
@@ -135,16 +135,27 @@ func (s *Stream) RecvMsg(m any) error {
 	case err == nil:
 		return s.checkLaterMessage(m)
 	case !errors.Is(err, io.EOF):
-		s.broken.Store(true)
-		if code.Code(s.server.framework.Status(err).GetCode()) == code.Code_RESOURCE_EXHAUSTED {
-			s.requestTooLarge.Store(true)
-		}
+		s.recordReceiveError(err)
 		return err
 	case !s.entered:
 		s.entered = true
 		return s.rejectKey(admit.Missing("the stream's first message"))
 	default:
 		return err
+	}
+}
+
+// recordReceiveError records what a failed receive means for the outcome.
+func (s *Stream) recordReceiveError(err error) {
+	switch code.Code(s.server.framework.Status(err).GetCode()) {
+	case code.Code_CANCELLED, code.Code_DEADLINE_EXCEEDED, code.Code_UNAVAILABLE:
+		// An outer lock also fails a receive in this way when its lease has ended.
+		if admit.Loss(s.outer, s.server.asContextError(err)) == nil {
+			s.broken.Store(true)
+		}
+	default:
+		// The message was too large, malformed or invalid. The client is told so and may correct it.
+		s.messageRefused.Store(true)
 	}
 }
 
@@ -285,7 +296,7 @@ func (s *Stream) isPartialResponse(err error) bool {
 
 	ctx := s.Context()
 	err = s.server.asContextError(err)
-	wasRejected := isRejection(err) || errors.Is(err, admit.ErrMismatch) || s.requestTooLarge.Load()
+	wasRejected := isRejection(err) || errors.Is(err, admit.ErrMismatch) || s.messageRefused.Load()
 	if wasRejected || admit.Loss(ctx, err) != nil {
 		return false
 	}
