@@ -53,24 +53,28 @@ func (c *substituteContext) Value(key any) any {
 
 // callerNeedsNativeStream reports whether the transport stream is being looked up by a function that
 // asserts grpc-go's internal type. These use the same context key as grpc.SetHeader, so only the call
-// stack tells them apart.
+// stack tells them apart. If they are not recognized, as in an obfuscated binary, they return an error.
 func callerNeedsNativeStream() bool {
-	// Each context between the caller and this one may add a frame.
-	stack := make([]uintptr, 32)
-	depth := runtime.Callers(1, stack)
-	for depth == len(stack) {
-		stack = make([]uintptr, 2*len(stack))
-		depth = runtime.Callers(1, stack)
-	}
+	// Reading frames is slow, so start with few. Each context on the way here may add one.
+	for size := 6; ; size *= 2 {
+		stack := make([]uintptr, size)
+		depth := runtime.Callers(3, stack) // Skip Callers, this function and Value.
+		frames := runtime.CallersFrames(stack[:depth])
 
-	frames := runtime.CallersFrames(stack[:depth])
-	for {
-		frame, more := frames.Next()
-		switch frame.Function {
-		case "google.golang.org/grpc.SetSendCompressor", "google.golang.org/grpc.ClientSupportedCompressors":
-			return true
+		var callee string
+		for more := depth > 0; more; {
+			var frame runtime.Frame
+			frame, more = frames.Next()
+			switch {
+			case frame.Function == "google.golang.org/grpc.SetSendCompressor",
+				frame.Function == "google.golang.org/grpc.ClientSupportedCompressors":
+				return true
+			case callee == "google.golang.org/grpc.ServerTransportStreamFromContext":
+				return false
+			}
+			callee = frame.Function
 		}
-		if !more {
+		if depth < size {
 			return false
 		}
 	}
