@@ -6,12 +6,14 @@ import (
 	"io"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/emptypb"
 
@@ -282,37 +284,59 @@ func TestStream_LeaseLost(t *testing.T) {
 	wantFree(t, locks, "order.id:42")
 }
 
+// channelStream is a stream without a network. Its client sends by writing to messages.
+type channelStream struct {
+	grpc.ServerStream
+	ctx      context.Context
+	messages chan proto.Message
+}
+
+func (s channelStream) Context() context.Context { return s.ctx }
+
+func (channelStream) SetTrailer(metadata.MD) {}
+
+func (s channelStream) RecvMsg(m any) error {
+	proto.Merge(m.(proto.Message), <-s.messages)
+	return nil
+}
+
 // WithMaxHold frees the key of an idle stream, and later messages do not reach the handler.
 func TestStream_IdleClient(t *testing.T) {
-	t.Parallel()
-	const maxHold = 100 * time.Millisecond
-	locks := locktest.New(t)
-	received := make(chan context.Context, 10)
-	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
-		for {
-			if err := receive(ss); err != nil {
-				return err
-			}
-			received <- ss.Context()
+	synctest.Test(t, func(t *testing.T) {
+		const maxHold, ttl = time.Minute, 10 * time.Second
+		locks := locktest.New(t)
+		intercept := grpclock.StreamServerInterceptor(byOrder, grpclock.WithLocker(locks),
+			grpclock.WithAcquire(core.WithMaxHold(maxHold), core.WithTTL(ttl)))
+
+		idle := channelStream{ctx: t.Context(), messages: make(chan proto.Message)}
+		received := make(chan context.Context, 10)
+		done := callInBackground(func() error {
+			return intercept(nil, idle, &grpc.StreamServerInfo{FullMethod: methodFollow}, func(_ any, ss grpc.ServerStream) error {
+				for {
+					if err := receive(ss); err != nil {
+						return err
+					}
+					received <- ss.Context()
+				}
+			})
+		})
+
+		start := time.Now()
+		idle.messages <- payRequest(t, shopProto, order("42"))
+		handlerCtx := await(t, received, "the first message")
+		next, err := locks.Acquire(t.Context(), "order.id:42", core.WithWait(2*maxHold))
+		if held := time.Since(start); err != nil || held < maxHold || held > maxHold+ttl {
+			t.Errorf("the next caller got %v after %v", err, held)
 		}
-	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithAcquire(core.WithMaxHold(maxHold), core.WithTTL(maxHold)))
+		_ = next.Release(t.Context())
+		await(t, handlerCtx.Done(), "the end of the handler's context")
 
-	start := time.Now()
-	idle := s.openFollow(t.Context(), order("42"))
-	handlerCtx := await(t, received, "the first message")
-	wantFree(t, locks, "order.id:42")
-	if held := time.Since(start); held < maxHold {
-		t.Errorf("the key was free after %v, before the limit of %v", held, maxHold)
-	}
-	await(t, handlerCtx.Done(), "the end of the handler's context")
-
-	if err := idle.SendMsg(payRequest(t, shopProto, order("42"))); err != nil {
-		t.Fatal(err)
-	}
-	wantStatus(t, waitForEnd(idle), codes.Aborted, grpclock.ReasonLeaseLost)
-	if len(received) > 0 {
-		t.Error("the handler got the second message")
-	}
+		idle.messages <- payRequest(t, shopProto, order("42"))
+		wantStatus(t, await(t, done, "the stream's end"), codes.Aborted, grpclock.ReasonLeaseLost)
+		if len(received) > 0 {
+			t.Error("the handler got the second message")
+		}
+	})
 }
 
 // A lost lease is a failure even after a send, however the handler reports it.
