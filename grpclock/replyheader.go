@@ -2,7 +2,10 @@ package grpclock
 
 import (
 	"context"
+	"encoding/base64"
+	"strings"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -20,7 +23,8 @@ type replyHeaderKey struct{}
 // another framework. [WithReplay] then also stores what the handler adds to header, and a replay adds
 // all of its headers to header instead of calling grpc.SetHeader.
 //
-// If the handler replaces a value that header had before, a retry receives ALREADY_EXISTS.
+// If the handler replaces a value that header had before, a retry receives ALREADY_EXISTS. Outside
+// of a gRPC server, the values of a name that ends in "-bin" are base64, as they are on the wire.
 func ContextWithReplyHeader(ctx context.Context, header ReplyHeader) context.Context {
 	return context.WithValue(ctx, replyHeaderKey{}, header)
 }
@@ -44,10 +48,37 @@ func copyReplyHeader(header ReplyHeader) metadata.MD {
 	return md
 }
 
+// isBase64 reports whether the call's ReplyHeader has the values of name in base64. grpc-go encodes
+// binary values when it sends them, but an HTTP server does not.
+func isBase64(ctx context.Context, name string) bool {
+	return strings.HasSuffix(name, "-bin") && grpc.ServerTransportStreamFromContext(ctx) == nil
+}
+
+// decodeReplyHeader decodes the binary values in md, a copy of the call's ReplyHeader. It returns false
+// if one is not valid base64.
+func decodeReplyHeader(ctx context.Context, md metadata.MD) bool {
+	for name, values := range md {
+		if !isBase64(ctx, name) {
+			continue
+		}
+		for i, value := range values {
+			raw, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(value, "="))
+			if err != nil {
+				return false
+			}
+			values[i] = string(raw)
+		}
+	}
+	return true
+}
+
 // addReplyHeader adds md to header.
-func addReplyHeader(header ReplyHeader, md metadata.MD) {
+func addReplyHeader(ctx context.Context, header ReplyHeader, md metadata.MD) {
 	for name, values := range md {
 		for _, value := range values {
+			if isBase64(ctx, name) {
+				value = base64.RawStdEncoding.EncodeToString([]byte(value))
+			}
 			header.Add(name, value)
 		}
 	}

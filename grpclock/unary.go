@@ -22,7 +22,7 @@ func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterce
 			return handler(ctx, req)
 		}
 
-		call := &unaryCall{server: server, handler: handler, req: req}
+		call := &unaryCall{ctx: ctx, server: server, handler: handler, req: req}
 		stored, rejection := server.ServeUnary(ctx, method, req, call)
 		switch {
 		case stored != nil:
@@ -38,6 +38,7 @@ func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterce
 
 // unaryCall implements [rpc.UnaryCall].
 type unaryCall struct {
+	ctx     context.Context // the call's context outside of the lock
 	server  *rpc.Server
 	handler grpc.UnaryHandler
 	req     any
@@ -70,6 +71,7 @@ func (c *unaryCall) Metadata() (header, trailer rpc.Metadata, ok bool) {
 	}
 
 	added, ok := rpc.Added(c.outerReplyHeader, copyReplyHeader(c.replyHeader))
+	ok = ok && decodeReplyHeader(c.ctx, added)
 	return metadata.Join(header, added), trailer, ok
 }
 
@@ -77,7 +79,7 @@ func (c *unaryCall) Metadata() (header, trailer rpc.Metadata, ok bool) {
 func replay(ctx context.Context, stored *rpc.Response) (any, error) {
 	// SetHeader and SetTrailer fail only if there is no gRPC client to receive the metadata.
 	if header := replyHeaderOf(ctx); header != nil {
-		addReplyHeader(header, stored.Header)
+		addReplyHeader(ctx, header, stored.Header)
 	} else {
 		_ = grpc.SetHeader(ctx, stored.Header)
 	}

@@ -161,6 +161,35 @@ func TestKratos_Replay(t *testing.T) {
 	}
 }
 
+// A binary header is raw bytes for a gRPC handler and base64 in HTTP, whichever transport came first.
+func TestKratos_BinaryHeader(t *testing.T) {
+	t.Parallel()
+	const raw, encoded = "\x00\xffz", "AP96"
+	config := lockConfig{locker: locktest.New(t), replay: time.Hour, wait: waitTimeout}
+	lock := Lock(grpclock.UnaryServerInterceptor(grpcKey, config.grpcOptions()...))
+	c, payOverHTTP := startKratos(t, lock, func(c call) (string, error) {
+		if c.order == "grpc" {
+			return "paid", grpc.SetHeader(c.ctx, metadata.Pairs("sum-bin", raw))
+		}
+		tr, _ := transport.FromServerContext(c.ctx)
+		tr.ReplyHeader().Add("Sum-Bin", c.order)
+		return "paid", nil
+	})
+
+	c.unary(t.Context(), "grpc")
+	payOverHTTP(encoded)
+	for _, order := range []string{"grpc", encoded} {
+		if code, body, header := payOverHTTP(order); header.Get("Sum-Bin") != encoded || header.Get("Idempotency-Replayed") == "" {
+			t.Errorf("%s: got %d %v %s", order, code, header, body)
+		}
+	}
+
+	payOverHTTP("not_base64")
+	if _, body, _ := payOverHTTP("not_base64"); !strings.Contains(body, grpclock.ReasonCompleted) {
+		t.Errorf("a value that is not base64: got %s", body)
+	}
+}
+
 // Reply headers are replayed over both transports, without those of outer middleware.
 func TestKratos_ReplyHeader(t *testing.T) {
 	t.Parallel()
