@@ -61,7 +61,7 @@ func (x *exchange) Run() error {
 	// Sizes can be compared only if no outer middleware, such as Gzip, changes the body.
 	isDirect := x.outerWriter == http.ResponseWriter(x.response)
 	wroteUnseen := isDirect && x.response.Size-sizeBefore > x.rec.Forwarded()
-	committedUnseen := x.response.Committed && !wasCommitted && !x.rec.Answered()
+	committedUnseen := x.response.Committed && !wasCommitted && !x.rec.HasResponded()
 	if wroteUnseen || committedUnseen {
 		x.rec.MarkIncomplete()
 		x.rec.Commit(x.response.Status)

@@ -97,7 +97,7 @@ func (m *middleware) refuse(c echo.Context, rejection *admit.Rejection) error {
 
 	// Doing nothing must not send an empty 200, and returning the refusal must not send a 500.
 	hasOwnError := err != nil && err != error(refusal)
-	if hasOwnError || rec.Answered() {
+	if hasOwnError || rec.HasResponded() {
 		return err
 	}
 	return httpError(c, refusal)

@@ -44,7 +44,7 @@ func (x *exchange) Run() (err error) {
 
 		// Engine.HandleContext resets the writer, so its response bypasses the Recorder.
 		status = c.Writer.Status()
-		if c.Writer.Written() && !w.wasWritten && !rec.Answered() {
+		if c.Writer.Written() && !w.wasWritten && !rec.HasResponded() {
 			rec.MarkIncomplete()
 			rec.Commit(status)
 		}

@@ -39,10 +39,10 @@ func newWriter(c *gin.Context, rec *web.Recorder) writer {
 
 func (w *writer) Status() int { return w.status }
 
-func (w *writer) Written() bool { return w.wasWritten || w.rec.Answered() }
+func (w *writer) Written() bool { return w.wasWritten || w.rec.HasResponded() }
 
 func (w *writer) Size() int {
-	if w.wasWritten || !w.rec.Answered() {
+	if w.wasWritten || !w.rec.HasResponded() {
 		return w.ResponseWriter.Size()
 	}
 	return int(w.rec.Size())
@@ -50,7 +50,7 @@ func (w *writer) Size() int {
 
 func (w *writer) WriteHeader(status int) {
 	w.rec.NoteLateStatus(status)
-	if status > 0 && !w.rec.Answered() {
+	if status > 0 && !w.rec.HasResponded() {
 		w.status, w.statusIsSet = status, true
 	}
 	w.ResponseWriter.WriteHeader(status)

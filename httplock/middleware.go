@@ -62,7 +62,7 @@ func (c *config) refuse(w http.ResponseWriter, r *http.Request, rejection *admit
 	// An error handler that writes nothing must not send an empty 200.
 	rec := web.Watch(w)
 	c.onError(rec.Writer(), r, refusal)
-	if !rec.Answered() {
+	if !rec.HasResponded() {
 		refusal.Write(w)
 	}
 }

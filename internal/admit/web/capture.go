@@ -113,7 +113,7 @@ func (c *capture) isJSONDocument() bool {
 // replay would not be faithful.
 func (rec *Recorder) encode(err error) []byte {
 	c := rec.capture
-	if c == nil || err != nil && !rec.Answered() { // an outer middleware will respond to the error
+	if c == nil || err != nil && !rec.HasResponded() { // an outer middleware will respond to the error
 		return nil
 	}
 

@@ -72,8 +72,8 @@ func (rec *Recorder) Size() int64 { return rec.size }
 // Forwarded returns the sum of the counts that the outer writer has returned.
 func (rec *Recorder) Forwarded() int64 { return rec.forwarded }
 
-// Answered reports whether the handler has begun a response or hijacked the connection.
-func (rec *Recorder) Answered() bool { return rec.hijacked || rec.status != 0 }
+// HasResponded reports whether the handler has begun a response or hijacked the connection.
+func (rec *Recorder) HasResponded() bool { return rec.hijacked || rec.status != 0 }
 
 // SetImplicitStatus says where the framework keeps the status that a first write sends.
 func (rec *Recorder) SetImplicitStatus(status *int) { rec.implicitStatus = status }

@@ -137,7 +137,7 @@ func conclude(admission *admit.Admission, rec *Recorder, x Exchange, err error) 
 	}
 
 	report := admit.Report{Reply: rec.reply(), Err: err, Accepted: accepted}
-	needsResponse := accepted && err != nil && !rec.Answered()
+	needsResponse := accepted && err != nil && !rec.HasResponded()
 	if needsResponse && admission.CanSucceed(report) {
 		x.Render(err)
 		rec.MarkErrorRendered()

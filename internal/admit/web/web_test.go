@@ -91,10 +91,10 @@ func TestWatch_OptionalInterfaces(t *testing.T) {
 
 func TestRecorder(t *testing.T) {
 	for _, c := range []struct {
-		name     string
-		act      func(w http.ResponseWriter)
-		status   int
-		answered bool
+		name      string
+		act       func(w http.ResponseWriter)
+		status    int
+		responded bool
 	}{
 		{"nothing", func(http.ResponseWriter) {}, 200, false},
 		{"write", func(w http.ResponseWriter) { _, _ = w.Write(nil) }, 200, true},
@@ -110,8 +110,8 @@ func TestRecorder(t *testing.T) {
 			http.Flusher
 		}{httptest.NewRecorder(), httptest.NewRecorder()})
 		c.act(o.Writer())
-		if o.Status() != c.status || o.Answered() != c.answered {
-			t.Errorf("%s: %d, %v", c.name, o.Status(), o.Answered())
+		if o.Status() != c.status || o.HasResponded() != c.responded {
+			t.Errorf("%s: %d, %v", c.name, o.Status(), o.HasResponded())
 		}
 	}
 }
