@@ -56,8 +56,8 @@ func (m *middleware) wrap(next echo.HandlerFunc) echo.HandlerFunc {
 			return next(c)
 		}
 
-		if needsOwnContext(c) {
-			return withOwnContext(c, func(own echo.Context) error { return m.serve(own, next) })
+		if timeout := timeoutOf(c); timeout != nil {
+			return withOwnContext(timeout, c, func(own echo.Context) error { return m.serve(own, next) })
 		}
 		return m.serve(c, next)
 	}

@@ -111,6 +111,9 @@ func TestEchoTimeout_LateResponseIsReplayed(t *testing.T) {
 		handler := echoTimeout(func(c echo.Context) error {
 			defer func() { finished <- struct{}{} }()
 			c.Set("user", "ann")
+			if status == http.StatusCreated { // the Timeout fires even if the handler's context does not end
+				c.SetRequest(c.Request().WithContext(context.WithoutCancel(c.Request().Context())))
+			}
 			return locked(c)
 		})
 
@@ -165,20 +168,89 @@ func TestEchoTimeout_OuterMiddlewareSeesWhatTheHandlerDid(t *testing.T) {
 func TestEchoTimeout_ResponseAfterAnInnerDeadline(t *testing.T) {
 	e := echo.New()
 	var end context.CancelFunc
+	var logged string
 	e.Use(echoTimeout, func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
 			var ctx context.Context
 			ctx, end = context.WithCancel(c.Request().Context())
 			c.SetRequest(c.Request().WithContext(ctx))
-			return next(c)
+			err := next(c)
+			logged = fmt.Sprint(c.Response().Status, " ", c.Get("step"))
+			return err
 		}
 	})
 	e.POST("/pay/:order", func(c echo.Context) error {
 		end()
+		c.Set("step", "charge")
 		return c.String(http.StatusGatewayTimeout, "too slow")
 	}, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
 
 	if w := adaptertest.Post(e, "/pay/42", ""); w.Code != http.StatusGatewayTimeout || w.Body.String() != "too slow" {
+		t.Errorf("%d %q", w.Code, w.Body)
+	}
+	if logged != "504 charge" {
+		t.Errorf("logged %q", logged)
+	}
+}
+
+// Session and timing middlewares set their headers in hooks, on either side of the lock.
+func TestEchoTimeout_ResponseHooksRun(t *testing.T) {
+	for name, respond := range map[string]echo.HandlerFunc{
+		"response": func(c echo.Context) error { return c.String(http.StatusPaymentRequired, "declined") },
+		"error":    func(echo.Context) error { return echo.ErrPaymentRequired },
+	} {
+		var calls []string
+		hooks := func(side string) echo.MiddlewareFunc {
+			return func(next echo.HandlerFunc) echo.HandlerFunc {
+				return func(c echo.Context) error {
+					c.Response().Before(func() { c.Response().Header().Add(side, fmt.Sprint(c.Response().Status, " ", c.Get("step"))) })
+					c.Response().After(func() { calls = append(calls, side) })
+					return next(c)
+				}
+			}
+		}
+
+		e := echo.New()
+		e.POST("/pay/:order", func(c echo.Context) error {
+			c.Set("step", "charge")
+			return respond(c)
+		}, echoTimeout, hooks("Outer"), echolock.ByParam("order", echolock.WithLocker(locktest.New(t))), hooks("Inner"))
+
+		w := adaptertest.Post(e, "/pay/42", "")
+		if got := fmt.Sprint(w.Header()["Outer"], w.Header()["Inner"], calls); got != "[402 charge] [402 charge] [Outer Inner]" {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
+}
+
+// echo allows concurrent calls of Set. The race detector checks that copying the context does too.
+func TestEchoTimeout_ConcurrentSet(t *testing.T) {
+	e := echo.New()
+	e.POST("/pay/:order", func(c echo.Context) error {
+		done := make(chan struct{})
+		defer func() { <-done }()
+		c.Set("step", "charge")
+		go func() {
+			defer close(done)
+			c.Set("receipt", 7)
+		}()
+		return c.NoContent(http.StatusCreated)
+	}, echoTimeout, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
+
+	if w := adaptertest.Post(e, "/pay/42", ""); w.Code != http.StatusCreated {
+		t.Errorf("%d %q", w.Code, w.Body)
+	}
+}
+
+// echo parses the query when it is first read, so until then a middleware can rewrite it.
+func TestEchoTimeout_QueryRewrittenInsideTheLock(t *testing.T) {
+	e := echo.New()
+	e.POST("/pay/:order", func(c echo.Context) error {
+		c.Request().URL.RawQuery = "currency=EUR"
+		return c.String(http.StatusOK, c.QueryParam("currency"))
+	}, echoTimeout, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
+
+	if w := adaptertest.Post(e, "/pay/42?currency=eur", ""); w.Body.String() != "EUR" {
 		t.Errorf("%d %q", w.Code, w.Body)
 	}
 }

@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"net/http"
 	"reflect"
 	"strings"
@@ -29,28 +30,36 @@ func IsRecycled(r *http.Request, current func() *http.Request) bool {
 	return now.URL != r.URL && admit.RequestContext(now.Context()).Done() != ctx.Done()
 }
 
-// HasTimedOutWithin reports whether the timeout that [HasTimeoutWithin] finds has given up on r. The
+// HasTimedOutWithin reports whether the timeout that [TimeoutWithin] finds may have given up on r. The
 // framework may then reuse its context at any moment, so even reading it would be a data race.
 func HasTimedOutWithin(framework string, w http.ResponseWriter, r *http.Request) bool {
-	return admit.RequestContext(r.Context()).Err() != nil && HasTimeoutWithin(framework, w)
+	return admit.RequestContext(r.Context()).Err() != nil && TimeoutWithin(framework, w, r) != nil
 }
 
-// HasTimeoutWithin reports whether w belongs to an [http.TimeoutHandler] that runs as a middleware of
-// the framework with the given import path.
-func HasTimeoutWithin(framework string, w http.ResponseWriter) bool {
+// TimeoutWithin returns the context of the [http.TimeoutHandler] that w belongs to, if that runs as a
+// middleware of the framework with the given import path, and otherwise nil. The context of r may end
+// earlier or later, because other middlewares may have replaced it.
+func TimeoutWithin(framework string, w http.ResponseWriter, r *http.Request) context.Context {
 	for ; w != nil; w = unwrap(w) {
+		// net/http exports neither the type nor its fields.
 		if reflect.TypeOf(w).String() != "*http.timeoutWriter" {
 			continue
 		}
+		writer := reflect.ValueOf(w).Elem()
 
-		// net/http exports neither the type nor the writer inside it. Around the whole framework, a
-		// TimeoutHandler wraps the server's writer, and the context stays with its request.
-		inner := reflect.ValueOf(w).Elem().FieldByName("w")
-		if inner.Kind() != reflect.Interface {
-			return true
+		// Around the whole framework, a TimeoutHandler wraps the server's writer, and the context stays
+		// with its request.
+		if inner := writer.FieldByName("w"); inner.Kind() == reflect.Interface {
+			t := inner.Elem().Type()
+			if t.Kind() != reflect.Pointer || !strings.HasPrefix(t.Elem().PkgPath(), framework) {
+				return nil
+			}
 		}
-		t := inner.Elem().Type()
-		return t.Kind() == reflect.Pointer && strings.HasPrefix(t.Elem().PkgPath(), framework)
+
+		if request := writer.FieldByName("req"); request.IsValid() && request.Type() == reflect.TypeOf(r) {
+			return (*http.Request)(request.UnsafePointer()).Context()
+		}
+		return r.Context()
 	}
-	return false
+	return nil
 }
