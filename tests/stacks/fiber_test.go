@@ -19,6 +19,7 @@ import (
 	"github.com/gofiber/fiber/v3/middleware/cors"
 	"github.com/gofiber/fiber/v3/middleware/recover"
 	"github.com/gofiber/fiber/v3/middleware/requestid"
+	"github.com/gofiber/fiber/v3/middleware/session"
 	"github.com/gofiber/fiber/v3/middleware/timeout"
 	"github.com/valyala/fasthttp"
 
@@ -42,7 +43,8 @@ var fiberFramework = framework{
 	stacks: []stack{
 		{name: "plain", allClients: true, start: startFiber(nil)},
 		{name: "gzip", start: startFiber(nil, compress.New())},
-		{name: "everything", allClients: true, start: startFiber(nil, requestid.New(), cors.New(cors.Config{AllowOrigins: origins}), compress.New())},
+		{name: "everything", allClients: true, start: startFiber(nil, requestid.New(), cors.New(cors.Config{AllowOrigins: origins}),
+			session.New(), compress.New())},
 		{name: "timeout", timeout: deadlineAndEarly, start: startFiber(fiberTimeout)},
 	},
 }
@@ -60,7 +62,7 @@ func startFiber(around func(fiber.Handler) fiber.Handler, middlewares ...any) fu
 	}
 
 	return func(t *testing.T, s *service) string {
-		app := fiber.New()
+		app := fiber.New(fiber.Config{BodyLimit: 1 << 10}) // fiber has this setting instead of a middleware
 		app.Use(func(c fiber.Ctx) error {
 			if c.Get("X-Request-Id") == secondTry {
 				close(s.trial(c.Path()).retryArrived)
@@ -100,6 +102,9 @@ func listenFiber(t *testing.T, app *fiber.App) string {
 
 func respondInFiber(tr *trial, c fiber.Ctx, upstream *fasthttp.Client) error {
 	c.Cookie(&fiber.Cookie{Name: "session", Value: "secret"})
+	if s := session.FromContext(c); s != nil {
+		s.Set("order", 42)
+	}
 
 	switch tr.style.name {
 	case "JSON":

@@ -214,7 +214,10 @@ func checkRetry(t *testing.T, trial *trial, outcome outcome, got, want response)
 	if isReplayed := got.header.Get("Idempotency-Replayed") == "true"; isReplayed != (outcome == replayed) {
 		t.Errorf("replayed is %v: %v", isReplayed, got)
 	}
-	if cookies := got.header["Set-Cookie"]; outcome == replayed && len(cookies) > 0 {
+
+	// fiber's session middleware is outside the lock, and gives every request a cookie of its own.
+	isOuter := func(cookie string) bool { return strings.HasPrefix(cookie, "session_id=") }
+	if cookies := slices.DeleteFunc(slices.Clone(got.header["Set-Cookie"]), isOuter); outcome == replayed && len(cookies) > 0 {
 		t.Errorf("the replay sets the cookies %q", cookies)
 	}
 	checkSameResponse(t, got, want)
