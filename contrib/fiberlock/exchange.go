@@ -22,6 +22,7 @@ type exchange struct {
 	stillRunning bool  // the handler is using c in another goroutine
 	isMarked     bool  // see markResponse
 	isStatusLost bool  // see recordShared
+	isDropped    bool  // see hasDropped
 }
 
 func newExchange(m *middleware, c fiber.Ctx, target target) *exchange {
@@ -96,6 +97,10 @@ func (x *exchange) record() {
 		return
 	}
 
+	if x.hasDropped() {
+		x.isDropped = true
+		x.rec.MarkIncomplete()
+	}
 	if x.Replay > 0 {
 		x.writer.header = headerOf(response)
 	}
@@ -114,6 +119,8 @@ func (x *exchange) record() {
 
 func (x *exchange) Accepts(err error) (accepted, ok bool) {
 	switch {
+	case x.isDropped && !x.rec.HasResponded():
+		return false, true // the implicit 200 is never sent
 	case x.isSuccess == nil, x.isStatusLost:
 		return false, false
 	case x.c.RequestCtx().Hijacked():

@@ -65,8 +65,7 @@ func (x *exchange) recordShared() {
 	// A handler that responds with c.JSON alone leaves the status as the timeout has set it. So only a
 	// status that cannot be the timeout's is evidence of a failure.
 	status, sent := x.c.Response().StatusCode(), x.c.RequestCtx().LastTimeoutErrorResponse()
-	mayBeTheTimeouts := status == sent.StatusCode() || status == fiber.StatusRequestTimeout || status >= fiber.StatusInternalServerError
-	if !mayBeTheTimeouts {
+	if status != sent.StatusCode() && !isTimeoutStatus(status) {
 		x.rec.Commit(status)
 		return
 	}
@@ -76,4 +75,10 @@ func (x *exchange) recordShared() {
 	slog.WarnContext(x.request.Context(),
 		"latchkit: OnTimeout has overwritten the status of a handler that then returned nil, so the request counts as completed",
 		"route", x.Route(), "next", "upgrade to fiber v3.7, or have the handler return its failures as errors")
+}
+
+// isTimeoutStatus reports whether status is a likely one for an error that OnTimeout returns. The app's
+// error handler sets it after the timeout's response was copied, so that copy does not show it.
+func isTimeoutStatus(status int) bool {
+	return status == fiber.StatusRequestTimeout || status == fiber.StatusTooManyRequests || status >= fiber.StatusInternalServerError
 }

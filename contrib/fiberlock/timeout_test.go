@@ -87,6 +87,7 @@ func TestTimeout_OnTimeoutDoesNotDecideTheOutcome(t *testing.T) {
 		"none":           nil,
 		"writes nothing": func(fiber.Ctx) error { return nil },
 		"returns 504":    func(fiber.Ctx) error { return fiber.ErrGatewayTimeout },
+		"returns 429":    func(fiber.Ctx) error { return fiber.ErrTooManyRequests },
 		"writes 429":     func(c fiber.Ctx) error { return c.Status(http.StatusTooManyRequests).SendString("later") },
 		"writes 202":     func(c fiber.Ctx) error { return c.Status(http.StatusAccepted).SendString("later") },
 		"resets, writes": func(c fiber.Ctx) error { c.Response().Reset(); return c.SendStatus(http.StatusServiceUnavailable) },
