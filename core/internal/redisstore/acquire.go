@@ -40,6 +40,7 @@ func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, followUp func() [
 	grant, err := s.acquire(r, h)
 	if err == nil {
 		s.router.noteWrite()
+		s.nodeHealth.timeProbeOnce()
 		r.keySet = true
 		if err = s.checkReplicas(r, h, "the lock"); err != nil {
 			grant = driver.Grant{} // the engine releases it

@@ -17,11 +17,17 @@ const probeInterval = 100 * time.Millisecond
 // connection fails as well, and nothing else has received a reply since the probe began.
 type health struct {
 	probe func() probeResult
+	// dial is set for a client of one server.
+	dial dialFunc
 	// master is set for a Sentinel client.
 	master *sentinelMaster
 
 	replies atomic.Uint64 // how many pipelines have had replies
 	latency atomic.Int64  // of the latest reply, as a time.Duration
+
+	// probeTime is how long the latest successful probe took, as a time.Duration; 0 before the first.
+	probeTime     atomic.Int64
+	isTimingProbe atomic.Bool // see timeProbeOnce
 
 	mu       sync.Mutex
 	latest   *probeRun // the one started last; nil before the first
@@ -65,6 +71,7 @@ func (h *health) currentProbe() *probeRun {
 		result := h.probe()
 		if result.latency > 0 {
 			h.latency.Store(int64(result.latency))
+			h.probeTime.Store(int64(time.Since(run.started)))
 		}
 
 		h.mu.Lock()

@@ -51,6 +51,8 @@ func newServerHealth(o *redis.Options) *health {
 		return h
 	}
 
+	h.dial = dial
+
 	// A port that speaks the wrong protocol looks like a dead server. That mistake is possible only
 	// as long as the server has never replied.
 	h.probe = func() probeResult {

@@ -14,8 +14,22 @@ func (s *Store) StartProbe() {
 	}
 }
 
-// FailsProbe reports whether a probe has just failed, or has been waiting for longer than timeout,
-// and nothing has received a reply since it began. It does not block.
+// timeProbeOnce finds out in the background how long a probe of the healthy server takes. Commands
+// on open connections do not show that, because a dial may include a name lookup or a tunnel.
+func (h *health) timeProbeOnce() {
+	if h == nil || h.dial == nil || h.isTimingProbe.Load() || h.isTimingProbe.Swap(true) {
+		return
+	}
+	go func() {
+		if began := time.Now(); ping(h.dial).state == stateUp {
+			h.probeTime.Store(int64(max(time.Since(began), 1)))
+		}
+	}()
+}
+
+// FailsProbe reports whether a probe has just failed, or is overdue, and nothing has received a
+// reply since it began. It is overdue after timeout, but not before twice the time of the last one
+// that succeeded. FailsProbe does not block.
 func (s *Store) FailsProbe(timeout time.Duration) bool {
 	if s.router.entry == nil || s.router.entry.health == nil {
 		return false
@@ -35,5 +49,7 @@ func (s *Store) FailsProbe(timeout time.Duration) bool {
 	// The probe of a Sentinel client may be waiting for a sentinel, which says nothing about the master.
 	run := h.latest
 	isWaiting := run != nil && run.ended.IsZero() && h.master == nil
-	return isWaiting && run.replies == replies && time.Since(run.started) >= timeout
+	usual := time.Duration(h.probeTime.Load())
+	isOverdue := isWaiting && usual > 0 && time.Since(run.started) >= max(timeout, 2*usual)
+	return isOverdue && run.replies == replies
 }

@@ -28,7 +28,8 @@ type Store struct {
 	// timeRefused is set once the server has refused TIME, which plain commands need.
 	timeRefused atomic.Bool
 
-	rank, nodes int // see NewNode
+	rank, nodes int     // see NewNode
+	nodeHealth  *health // that of the server, if this is a node of a RedLock; may be nil
 }
 
 // scripts are the Lua scripts of one protocol.
@@ -60,6 +61,8 @@ func NewNode(rdb redis.UniversalClient, rank, nodes int) *Store {
 	s.rank, s.nodes = rank, nodes
 	if s.router.cluster != nil {
 		s.router.unusable = unsafeClient("a Cluster cannot be a node of a RedLock, because it moves keys: use a client of one server")
+	} else if s.router.entry != nil {
+		s.nodeHealth = s.router.entry.health
 	}
 	return s
 }

@@ -98,9 +98,7 @@ func TestRedis_FailsProbeOnlyIfServerIsDown(t *testing.T) {
 	if viaSentinel.StartProbe(); viaSentinel.FailsProbe(0) {
 		t.Error("a hung sentinel counts as a hung master")
 	}
-	if node.StartProbe(); !node.FailsProbe(0) {
-		t.Error("a probe that is waiting does not count")
-	}
+	await("a hung server fails a probe", 0, true)
 
 	server.Resume()
 	await("the server passes a probe", 0, false)
