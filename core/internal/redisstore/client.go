@@ -24,12 +24,7 @@ func checkClient(rdb redis.UniversalClient) error {
 	if isNil(rdb) {
 		return unsafeClient("the Redis client is nil")
 	}
-	switch client := rdb.(type) {
-	case *redis.Client:
-		if o := failoverOptions(client); o != nil && o.ReplicaOnly {
-			return unsafeClient("the Sentinel client connects to replicas, which cannot grant locks: " +
-				"use a client without ReplicaOnly or ReadOnly")
-		}
+	switch rdb.(type) {
 	case *redis.Ring:
 		return unsafeClient("%T moves keys off a server that is briefly unreachable, which allows two holders: %s", rdb, advice)
 	case multiDBClient:

@@ -27,10 +27,6 @@ type privateClient interface{ redis.UniversalClient }
 func TestCheck_RefusesUnsafeClients(t *testing.T) {
 	ring := redis.NewRing(&redis.RingOptions{HeartbeatFrequency: time.Hour})
 	defer ring.Close()
-	ofReplicas := redis.NewUniversalClient(&redis.UniversalOptions{
-		MasterName: "locks", ReadOnly: true, Addrs: []string{"sentinel.invalid:26379"}, Dialer: dialNothing,
-	}).(*redis.Client)
-	defer ofReplicas.Close()
 
 	for name, c := range map[string]struct {
 		rdb    redis.UniversalClient
@@ -44,8 +40,6 @@ func TestCheck_RefusesUnsafeClients(t *testing.T) {
 		"wrapped Ring":            {&wrappedClient{wrappedClient{ring}}, "two holders"},
 		"wrapped MultiDBClient":   {wrappedClient{multiDB{}}, "independent databases"},
 		"Ring in a private field": {privateWrapper{ring}, "two holders"},
-		"Sentinel with ReadOnly":  {ofReplicas, "ReadOnly"},
-		"the same, as a clone":    {wrappedClient{ofReplicas.WithTimeout(time.Second)}, "ReadOnly"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := redisstore.New(c.rdb)
@@ -56,6 +50,30 @@ func TestCheck_RefusesUnsafeClients(t *testing.T) {
 		})
 	}
 }
+
+// A Sentinel client of replicas cannot lock. A hung replica is no outage, because other processes
+// go on using the master.
+func TestSentinel_ClientOfReplicas(t *testing.T) {
+	t.Parallel()
+	set := redistest.StartSentinel(t, 1, 1)
+	// The sentinel must go on naming the replica while that hangs.
+	must(t, set.Sentinels()[0].Client().Do(t.Context(), "SENTINEL", "SET", redistest.MasterName, "down-after-milliseconds", 60000).Err())
+	store := open(t, set.NewClient(func(o *redis.FailoverOptions) { o.ReplicaOnly = true }))
+
+	eventually(t, "an error that names the cause", func() bool {
+		_, err := store.Acquire(t.Context(), hold(driver.NewOwner()))
+		return errors.Is(err, driver.ErrInconclusive) && strings.Contains(err.Error(), hintReplica)
+	})
+
+	replica := set.Replicas()[0]
+	replica.Pause()
+	defer replica.Resume()
+	_, err := store.Acquire(t.Context(), hold("k"))
+	want(t, err, driver.ErrInconclusive)
+	wantText(t, err, hintReplica)
+}
+
+const hintReplica = "do not set ReadOnly or ReplicaOnly"
 
 // In go-redis 9.17 this clone crashes when it subscribes.
 func TestClient_FromWithTimeout(t *testing.T) {

@@ -45,6 +45,8 @@ var (
 	errMasterFailed = errors.New("the key's master has failed")
 )
 
+const hintReplica = "the client is connected to a replica: check its address, and do not set ReadOnly or ReplicaOnly with Sentinel"
+
 // serverError is an error reply that this package has reworded.
 type serverError string
 
@@ -104,6 +106,10 @@ func (rt *router) diagnose(r *request, err error) (outage bool, hint string) {
 		return false, ""
 	case r.server == nil: // a hook hides which node of the Cluster has the key
 		return false, ""
+	case rt.metReplica.Load() && !rt.hasWritten.Load():
+		// The client may have ReplicaOnly, which go-redis does not reveal. Any evidence would then be
+		// about a replica, and not about the master.
+		return false, hintReplica
 	case isReply(err):
 		return rt.diagnoseReply(err)
 	case r.server.health == nil: // a client of an unknown type, which cannot be probed
@@ -126,11 +132,14 @@ func (rt *router) diagnoseReply(err error) (outage bool, hint string) {
 	case hasErrorPrefix(err, replyReadOnly):
 		// With Sentinel or a Cluster there is a master elsewhere. A server that never took a write may
 		// have been a replica all along.
-		isOnlyServer := rt.cluster == nil && (rt.entry.health == nil || rt.entry.health.master == nil)
-		if isOnlyServer && rt.hasWritten.Load() {
+		usesSentinel := rt.entry.health != nil && rt.entry.health.master != nil
+		if usesSentinel {
+			rt.metReplica.Store(true)
+		}
+		if rt.cluster == nil && !usesSentinel && rt.hasWritten.Load() {
 			return true, ""
 		}
-		return false, "the client is connected to a replica: check its address, and do not set ReadOnly or ReplicaOnly with Sentinel"
+		return false, hintReplica
 	case hasErrorPrefix(err, replyUnknownCommand):
 		return false, "check that the address is not that of a sentinel, and that the command is not renamed"
 	}

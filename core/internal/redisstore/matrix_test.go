@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -136,9 +137,7 @@ type matrixServers struct {
 func (s matrixServers) test(t testing.TB, c combination) {
 	rdb, proxies := s.connect(t, c)
 	if c.setting == readOnly && !c.isClusterClient() {
-		_, err := core.New(core.Redis(rdb))
-		want(t, err, core.ErrInvalidOption)
-		wantText(t, err, "ReadOnly")
+		testReplicaOnly(t, open(t, rdb))
 		return
 	}
 
@@ -163,6 +162,18 @@ func (s matrixServers) test(t testing.TB, c combination) {
 
 	s.testReplicas(t, c, store)
 	testOutage(t, c, store.Backend, proxies)
+}
+
+// testReplicaOnly expects errors that name the setting. The first calls to a distant server may run
+// out of time before they have a reply.
+func testReplicaOnly(t testing.TB, store driver.Backend) {
+	eventually(t, "an error that names the setting", func() bool {
+		_, err := store.Acquire(t.Context(), hold(t.Name()))
+		if !errors.Is(err, driver.ErrInconclusive) {
+			t.Fatalf("got %v, want a failure that is no outage", err)
+		}
+		return strings.Contains(err.Error(), hintReplica)
+	})
 }
 
 func (s matrixServers) testReplicas(t testing.TB, c combination, store healthyStore) {

@@ -44,6 +44,7 @@ type router struct {
 	counterPerSlot atomic.Bool // each slot has its own fence counter, and no command crosses slots
 	counterKnown   atomic.Bool // a script has shown whether counterPerSlot is needed
 	hasWritten     atomic.Bool // the server has accepted a write
+	metReplica     atomic.Bool // a Sentinel client has had the reply READONLY
 }
 
 // init prepares the router for rdb.

@@ -3,48 +3,13 @@ package redisstore
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
-	"reflect"
-	"runtime"
-	"strings"
 	"sync/atomic"
 	"time"
-	"unsafe"
-
-	"github.com/redis/go-redis/v9"
 )
 
 // sentinelAddr is what go-redis puts into Options.Addr of a client made by NewFailoverClient.
 const sentinelAddr = "FailoverClient"
-
-// newestKnownMinor is the newest go-redis 9 whose source [failoverOptions] was checked against.
-const newestKnownMinor = 24
-
-// failoverOptions returns the options that were passed to NewFailoverClient. It returns nil for any
-// other client, and for a go-redis that is newer than this code. A client of replicas is then not
-// refused in advance, but its acquisitions still fail with the reason.
-//
-// go-redis has no accessor for them. They are reachable only through the client's dialer, a closure
-// whose first variable points to a struct that begins with them.
-func failoverOptions(client *redis.Client) *redis.FailoverOptions {
-	var minor int
-	if _, err := fmt.Sscanf(redis.Version(), "9.%d", &minor); err != nil || minor > newestKnownMinor {
-		return nil
-	}
-
-	dialer := client.Options().Dialer
-	name := runtime.FuncForPC(reflect.ValueOf(dialer).Pointer()).Name()
-	if !strings.HasPrefix(name, "github.com/redis/go-redis/v9.") || !strings.Contains(name, ".masterReplicaDialer.func") {
-		return nil
-	}
-
-	type closure struct {
-		_        uintptr // the code
-		failover *struct{ options *redis.FailoverOptions }
-	}
-	return (*(**closure)(unsafe.Pointer(&dialer))).failover.options
-}
 
 // sentinelMaster remembers the address of a Sentinel set's master. go-redis asks the sentinels for
 // every new connection, so a failure to connect may be theirs. The address makes it possible to

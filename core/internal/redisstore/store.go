@@ -93,6 +93,7 @@ func (s *Store) Do(ctx context.Context, command redis.Cmder) error {
 	if err := s.router.executeCommand(r, command); err != nil {
 		return s.router.classifyError(r, err)
 	}
+	s.router.metReplica.Store(false) // a store that only runs commands never notes a write
 	return nil
 }
 

@@ -45,6 +45,7 @@ func StartSentinel(t testing.TB, replicas, sentinels int, opts ...Option) *Senti
 	set := &SentinelSet{t: t, data: append([]*Server{master}, followers...), current: master}
 	set.sentinels = startAll(t, sentinels, cfg)
 	mustPoll(t, "the sentinels to discover each other", set.checkComplete)
+	mustPoll(t, "the sentinels to connect to the replicas", set.checkReplicasConnected)
 	return set
 }
 
@@ -73,6 +74,26 @@ func (s *SentinelSet) checkComplete() error {
 		if m["flags"] != "master" || m["num-slaves"] != strconv.Itoa(len(s.data)-1) ||
 			m["num-other-sentinels"] != strconv.Itoa(len(s.sentinels)-1) {
 			return fmt.Errorf("%v sees flags %s, %s replicas, %s other sentinels", sentinel, m["flags"], m["num-slaves"], m["num-other-sentinels"])
+		}
+	}
+	return nil
+}
+
+// checkReplicasConnected returns nil if every sentinel has connected to each replica. Until then it
+// cannot promote one, and a client with ReplicaOnly uses the master.
+func (s *SentinelSet) checkReplicasConnected() error {
+	for _, sentinel := range s.sentinels {
+		rdb := redis.NewSentinelClient(&redis.Options{Addr: sentinel.Addr(), MaxRetries: -1})
+		replicas, err := rdb.Replicas(context.Background(), MasterName).Result()
+		_ = rdb.Close()
+		if err != nil {
+			return err
+		}
+
+		for _, replica := range replicas {
+			if replica["flags"] != "slave" {
+				return fmt.Errorf("%v sees a replica with flags %s", sentinel, replica["flags"])
+			}
 		}
 	}
 	return nil
