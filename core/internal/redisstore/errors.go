@@ -45,7 +45,10 @@ var (
 	errMasterFailed = errors.New("the key's master has failed")
 )
 
-const hintReplica = "the client is connected to a replica: check its address, and do not set ReadOnly or ReplicaOnly with Sentinel"
+const (
+	hintReplica    = "the client is connected to a replica: check its address, and do not set ReadOnly or ReplicaOnly with Sentinel"
+	hintConnFailed = "a new connection failed: " // followed by the error
+)
 
 // serverError is an error reply that this package has reworded.
 type serverError string
@@ -61,6 +64,7 @@ func (rt *router) classifyError(r *request, err error) error {
 	if text, _, found := strings.Cut(err.Error(), ", with args beginning with"); found {
 		err = serverError(text) // the arguments contain the key and the owner token
 	}
+	err = explainSentinelError(err)
 
 	switch {
 	case errors.Is(err, driver.ErrInvalidOption):
@@ -87,7 +91,7 @@ func (rt *router) classifyError(r *request, err error) error {
 	}
 
 	outage, hint := rt.diagnose(r, err)
-	if hint != "" {
+	if repeatsErr := hint == hintConnFailed+err.Error(); hint != "" && !repeatsErr {
 		err = fmt.Errorf("%w (%s)", err, hint)
 	}
 	if err = fmt.Errorf("%w: %w", sentinel, err); outage {

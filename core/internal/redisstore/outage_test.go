@@ -97,10 +97,33 @@ func TestNoOutage_WrongSetup(t *testing.T) {
 		"no port":               {func(o *redis.Options) { o.Addr = "127.0.0.1" }, "missing port"},
 	} {
 		tests[name] = func(t testing.TB) {
-			wantText(t, wantNoOutage(t, open(t, server.NewClient(c.configure)), waiting(hold("k"))), c.text)
+			err := wantNoOutage(t, open(t, server.NewClient(c.configure)), waiting(hold("k")))
+			wantText(t, err, c.text)
+			if text := fmt.Sprint(err); strings.Count(text, "missing port") > 1 {
+				t.Errorf("the error repeats itself: %s", text)
+			}
 		}
 	}
+	tests["an unknown MasterName"] = func(t testing.TB) {
+		rdb := set.NewClient(func(o *redis.FailoverOptions) { o.MasterName = "misspelled" })
+		wantText(t, wantNoOutage(t, open(t, rdb), hold("k")), "check MasterName")
+	}
 	runConcurrently(t, tests)
+}
+
+func TestSentinel_PasswordIsMissing(t *testing.T) {
+	t.Parallel()
+	set := redistest.StartSentinel(t, 0, 1)
+	if set.Nodes()[0].Before(6, 2) {
+		t.Skip("sentinels have ACLs from Redis 6.2")
+	}
+	must(t, set.Sentinels()[0].Client().Do(t.Context(), "ACL", "SETUSER", "default", ">secret").Err())
+
+	store := open(t, set.Client())
+	eventually(t, "an error that names the setting", func() bool {
+		_, err := store.Acquire(t.Context(), hold("k"))
+		return strings.Contains(fmt.Sprint(err), "SentinelPassword") && !driver.IsOutage(err)
+	})
 }
 
 // Trouble inside the client says nothing about the server, and never holds up a call beyond 2 s.

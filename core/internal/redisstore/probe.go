@@ -141,14 +141,14 @@ func resultOf(err error) probeResult {
 	var badAddr *net.AddrError
 	outOfSockets := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
 	if outOfSockets || errors.As(err, &badAddr) {
-		return probeResult{hint: "a new connection failed: " + err.Error()}
+		return probeResult{hint: hintConnFailed + err.Error()}
 	}
 	if isDialError(err) || isTimeout(err) || isBrokenConn(err) {
 		return probeResult{state: stateDown}
 	}
 
 	// For example a rejected certificate, or a custom dialer that has failed for its own reasons.
-	return probeResult{hint: "a new connection failed: " + err.Error()}
+	return probeResult{hint: hintConnFailed + err.Error()}
 }
 
 // pingOrDetectPlain is ping for a TLS client. A server without TLS never replies to the handshake.
