@@ -84,13 +84,15 @@ func TestElector_FirstStart(t *testing.T) {
 	}
 }
 
-// The leader gets SIGTERM one second into a run of ten minutes, and closes its engine after that run.
+// The leader gets SIGTERM one second into a run, and closes its engine after that run. Only as a
+// locker does it wait for a run of more than a minute.
 func TestElector_RollingRestart(t *testing.T) {
+	runTimes := map[string]time.Duration{"as elector": 45 * time.Second, "as locker": 605 * time.Second}
+
 	for name, option := range electorOptions {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				logged := logtest.Capture(t)
-				f := fleet{t: t, runTime: 605 * time.Second}
+				f := fleet{t: t, runTime: runTimes[name]}
 				backend := core.Local()
 				launch := func(ctx context.Context, n int) machine {
 					return f.launch(n, backend, gocron.DurationJob(10*time.Second), func(locks *core.Locks) gocron.SchedulerOption {
@@ -108,8 +110,7 @@ func TestElector_RollingRestart(t *testing.T) {
 				time.Sleep(f.runTime)
 
 				// As a locker it has seen the end of the run, and has stepped down by itself.
-				needsClose := name == "as elector"
-				if needsClose {
+				if name == "as elector" {
 					if err := leader.locks.Close(t.Context()); err != nil {
 						t.Error(err)
 					}
@@ -120,12 +121,41 @@ func TestElector_RollingRestart(t *testing.T) {
 				if runs := f.runs(); len(runs) != 2 || runs[0].machine != 1 || runs[1].machine != 2 {
 					t.Errorf("got runs %v, want one on each machine", runs)
 				}
-				if warned := strings.Contains(logged.String(), "until the engine is closed"); warned != needsClose {
-					t.Errorf("the log is %q", logged)
-				}
 			})
 		})
 	}
+}
+
+// A program may stop its Elector and live on with an open engine.
+func TestElector_DrainEndsAfterAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := core.Local()
+		newElector := func(ctx context.Context) *gocronlock.Elector {
+			locks, err := core.New(backend)
+			if err != nil {
+				t.Fatal(err)
+			}
+			t.Cleanup(func() { locks.Close(context.Background()) })
+			return gocronlock.NewElector(ctx, locks, "leader")
+		}
+
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		if err := newElector(ctx).IsLeader(ctx); err != nil {
+			t.Fatal(err)
+		}
+		standby := newElector(t.Context())
+		stop()
+
+		time.Sleep(59 * time.Second)
+		if err := standby.IsLeader(t.Context()); !errors.Is(err, gocronlock.ErrNotLeader) {
+			t.Errorf("59 s after the stop the standby got %v, want ErrNotLeader", err)
+		}
+		time.Sleep(2 * time.Second)
+		if err := standby.IsLeader(t.Context()); err != nil {
+			t.Errorf("61 s after the stop the standby got %v, want nil", err)
+		}
+	})
 }
 
 func TestElector_CloseEndsTheDrain(t *testing.T) {

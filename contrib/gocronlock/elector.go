@@ -22,9 +22,9 @@ const (
 	// headStart lets a standby go first after this machine has lost the leadership.
 	headStart = 100 * time.Millisecond
 
-	// drainWarningDelay is how long a stopped leader waits for Close before it logs that it does. It
-	// is longer than gocron's default stop timeout and Kubernetes' default grace period.
-	drainWarningDelay = time.Minute
+	// drainTimeout is how long a stopped leader keeps the key for runs whose end it cannot see. It is
+	// longer than gocron's default stop timeout and Kubernetes' default grace period.
+	drainTimeout = time.Minute
 )
 
 // ErrNotLeader is returned by an [Elector] while another machine is the leader, or none is.
@@ -37,8 +37,9 @@ var ErrNotLeader = errors.New("gocronlock: not the leader")
 //     key until its last run has returned, and no longer. Prefer this. A job with a locker of its own
 //     ([gocron.WithDistributedJobLocker]) bypasses the Elector.
 //   - With [gocron.WithDistributedElector], gocron reports nothing. A leader that has allowed a run
-//     keeps the key until the engine is closed or the process exits, and no machine runs jobs
-//     meanwhile. Close the engine after the scheduler's Shutdown.
+//     keeps the key until the engine is closed, but for at most a minute, and no machine starts jobs
+//     meanwhile. Close the engine after the scheduler's Shutdown. A run that may go on for more than
+//     a minute after the stop needs WithDistributedLocker, or it can overlap the next leader's.
 type Elector struct {
 	firstResult chan struct{} // closed when the first attempt has succeeded or failed
 	firstOnce   sync.Once
@@ -174,13 +175,13 @@ func (e *Elector) campaign(locks core.Locker, key string, opts []core.Option) er
 
 	return core.Do(ctx, locks, key, func(lease context.Context) error {
 		detach()
-		e.lead(lease, key)
+		e.lead(lease)
 		return nil
 	}, opts...)
 }
 
 // lead admits runs until the lease ends or the Elector is stopped, and then waits for them.
-func (e *Elector) lead(lease context.Context, key string) {
+func (e *Elector) lead(lease context.Context) {
 	t := &term{lease: lease}
 	e.mu.Lock()
 	e.current, e.lastErr = t, nil
@@ -199,20 +200,16 @@ func (e *Elector) lead(lease context.Context, key string) {
 
 	// Releasing now would let the next leader start a job that is still running here.
 	t.runs.Wait()
-	if hasUntrackedRuns {
-		awaitClose(lease, key)
+	if !hasUntrackedRuns {
+		return
 	}
-}
 
-// awaitClose keeps the key until its lease ends. No time limit would be safe, because a run whose
-// end is not reported may take any time.
-func awaitClose(lease context.Context, key string) {
-	warning := time.AfterFunc(drainWarningDelay, func() {
-		logLine(slog.LevelWarn, "gocronlock: the stopped leader keeps the key until the engine is closed, and no machine starts jobs",
-			"key", key, "next", "call Locks.Close after the scheduler's Shutdown, or pass the Elector to WithDistributedLocker")
-	})
-	defer warning.Stop()
-	<-lease.Done()
+	// The wait has a limit because the program may live on without closing the engine, and no
+	// machine would ever run a job again.
+	select {
+	case <-lease.Done():
+	case <-time.After(drainTimeout):
+	}
 }
 
 func (e *Elector) reportFirst() { e.firstOnce.Do(func() { close(e.firstResult) }) }
