@@ -94,6 +94,23 @@ func TestTracer_Panics(t *testing.T) {
 	}
 }
 
+func TestTracer_PanicsWhileTheLoggerBlocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		defer time.Sleep(time.Hour) // until the logger has returned
+		locks := newLocks(t, core.Local(), logTo(func([]byte) { time.Sleep(time.Hour) }), core.WithTracer(hookTracer(func(method string) {
+			if method == "HoldStart" {
+				panic("a bug in the Tracer")
+			}
+		})))
+
+		began := time.Now()
+		release(t, acquire(t, locks, "k"))
+		if took := time.Since(began); took > time.Second {
+			t.Errorf("the key was held for %v", took)
+		}
+	})
+}
+
 // Each method blocks for three TTLs. No lease is lost, and the engine's mutex is free meanwhile.
 func TestTracer_Blocks(t *testing.T) {
 	for _, method := range tracerMethods {

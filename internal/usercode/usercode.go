@@ -40,8 +40,11 @@ func (g *Guard) logPanic(name string, value any) {
 		return
 	}
 
-	// The logger is user code too. If it panics, there is nowhere left to report that.
-	defer func() { _ = recover() }()
-	g.Logger.Error("latchkit: recovered from a panic in a callback",
-		"callback", name, "panic", fmt.Sprint(value), "stack", string(debug.Stack()))
+	stack := debug.Stack()
+	awaitLogger(func() {
+		// The logger is user code too. If it panics, there is nowhere left to report that.
+		defer func() { _ = recover() }()
+		g.Logger.Error("latchkit: recovered from a panic in a callback",
+			"callback", name, "panic", fmt.Sprint(value), "stack", string(stack))
+	})
 }
