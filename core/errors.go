@@ -53,8 +53,9 @@ var (
 	// WRONGPASS, NOPERM).
 	ErrDenied = driver.ErrDenied
 
-	// ErrResultDropped means that [Lease.Complete] completed the key, but that the server does not
-	// accept a result of that size. Later callers learn that the work is done, without a result.
+	// ErrResultDropped means that the work is done and the key is completed, but without a usable
+	// result: the server does not accept a result of that size, or [Once] cannot encode the value or
+	// decode the stored one. Do not repeat the work.
 	ErrResultDropped = driver.ErrResultDropped
 )
 

@@ -49,7 +49,8 @@ const (
 // its errors. If fn panics, the key is released and the panic continues. Lead waits for a cooldown
 // of [Lease.ReleaseAfter] to end.
 //
-// The options are those of [Locks.Acquire], except that [WithWait] has no effect.
+// The options are those of [Locks.Acquire], except that [WithWait] has no effect. [WithShared] and
+// [WithLimit] allow several leaders at once.
 func Lead(ctx context.Context, l Locker, key string, fn func(ctx context.Context) error, opts ...Option) error {
 	c := &candidate{
 		locker:          l,

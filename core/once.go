@@ -14,7 +14,8 @@ import (
 // Once runs fn on one instance, stores its value for keep (5 s to 31 days), and returns that value
 // to every caller in that time. While fn runs, other callers get [ErrNotAcquired], or wait for the
 // value if they pass [WithWait]. If fn fails or panics, the key is freed and the next caller runs
-// fn again. The options are those of [Locks.Acquire].
+// fn again. The options are those of [Locks.Acquire]. Do not use [WithShared] or [WithLimit], because
+// every caller that they admit runs fn.
 //
 // If ctx already holds key, the call is reentrant: fn runs each time and nothing is stored, because
 // only the outermost lease decides how the hold ends.
@@ -28,8 +29,9 @@ import (
 //     before fn runs.
 //   - A value that JSON cannot carry or would change (NaN, a cycle, data in an unexported field, an
 //     integer in an interface that float64 cannot hold, more than 16 MiB or than Redis accepts) is
-//     returned together with an error. The work counts as done: later callers get a
+//     returned together with [ErrResultDropped]. The work counts as done: later callers get a
 //     [*NotAcquiredError] with Completed set, and no value.
+//   - A stored value that does not decode as T is [ErrResultDropped] too, and fn does not run.
 //
 // fn may run again if its process dies before the value is stored, if Redis loses its data, or
 // while a fallback grants local locks. Use package sqllock for work that must be committed exactly
@@ -46,7 +48,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 	lease, err := orNoLocker(l).Acquire(ctx, key, opts...)
 	if result := storedResult(err); result != nil {
 		if value, err = jsonvalue.Decode[T](result); err != nil {
-			err = fmt.Errorf("latchkit: once %s: the work is done, but its stored value is unusable: %w", driver.Quote(key), err)
+			err = &valueError{key, "its stored value is unusable", err}
 		}
 		return value, err
 	}
@@ -61,7 +63,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 
 		var result []byte
 		if result, value, err = encodeResult(value, MaxResult); err != nil {
-			err = fmt.Errorf("latchkit: once %s: the work is done, but its value is not stored: %w", driver.Quote(key), err)
+			err = &valueError{key, "its value is not stored", err}
 		}
 
 		// If the backend is unavailable, the engine keeps trying to store the result.
@@ -72,6 +74,20 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 	})
 	return value, err
 }
+
+// valueError reports that the work of a Once is done, but that its value could not be encoded or
+// decoded. It matches ErrResultDropped, so that callers can tell it from an error of the work.
+type valueError struct {
+	key, problem string
+	cause        error
+}
+
+func (e *valueError) Error() string {
+	return fmt.Sprintf("latchkit: once %s: the work is done, but %s: %v", driver.Quote(e.key), e.problem, e.cause)
+}
+
+func (e *valueError) Is(target error) bool { return target == ErrResultDropped }
+func (e *valueError) Unwrap() error        { return e.cause }
 
 // storedResult returns the result that an error of Acquire carries, or nil.
 func storedResult(err error) []byte {

@@ -2,6 +2,7 @@ package core_test
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"math"
 	"math/big"
@@ -58,7 +59,7 @@ func TestOnce_ValueCannotBeStored(t *testing.T) {
 		"unexported field": price{"EUR", 995},
 	} {
 		got, err := core.Once(t.Context(), locks, name, time.Hour, func(context.Context) (any, error) { return value, nil })
-		if err == nil || got == nil {
+		if !errors.Is(err, core.ErrResultDropped) || got == nil {
 			t.Errorf("%s: got %T, %v", name, got, err)
 		}
 		_, err = core.Once(t.Context(), locks, name, time.Hour, func(context.Context) (any, error) {
@@ -79,6 +80,21 @@ func TestOnce_RefusesTypeBeforeRunning(t *testing.T) {
 	wantRefusedType[struct{ Total struct{ cents int64 } }](t)
 	wantRefusedType[map[float64]int](t)
 	wantRefusedType[[]map[struct{ Row, Column int }]string](t)
+}
+
+func TestOnce_StoredValueHasAnotherType(t *testing.T) {
+	locks := newLocks(t, core.Local())
+	_, err := core.Once(t.Context(), locks, "k", time.Hour, func(context.Context) (int, error) { return 42, nil })
+	must(t, err)
+
+	_, err = core.Once(t.Context(), locks, "k", time.Hour, func(context.Context) (string, error) {
+		t.Error("it ran twice")
+		return "", nil
+	})
+	wantErr(t, err, core.ErrResultDropped)
+	if mismatch := (*json.UnmarshalTypeError)(nil); !errors.As(err, &mismatch) {
+		t.Errorf("%v does not wrap its cause", err)
+	}
 }
 
 func TestOnce_MapKeys(t *testing.T) {
