@@ -33,7 +33,7 @@ func NewDegraded(t testing.TB, opts ...core.Option) *core.Locks {
 	return engine(t, newDegraded(), opts...)
 }
 
-// Lose makes locks lose its leases on key, as if they had expired. When it returns, their contexts
+// Lose makes locks lose its leases on key, with the reason "forced". When it returns, their contexts
 // have ended with [core.ErrLost] and the key is free. The key is the one given to Acquire, without
 // the engine's prefix.
 //
