@@ -23,6 +23,9 @@ REDIS_PACKAGES := ./core/internal/redisstore ./core/internal/redlock ./fallback
 # takes as long to compile as go-redis. Fewer garbage collections save another sixth.
 CHECKS := ci test conformance lint vet oldest oldest-redis newest
 BUILD_FLAGS := -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
+# The Lua interpreter of the embedded Redis and SQLite are not instrumented for races. That would make
+# them several times slower, and they run none of latchkit's Go code.
+BUILD_FLAGS += $(foreach module,github.com/yuin/gopher-lua modernc.org,'-gcflags=$(module)/...=-l -dwarf=false -race=false')
 USER_FLAGS := $(shell go env GOFLAGS)
 $(CHECKS): export GOFLAGS := $(if $(findstring nomsgpack,$(USER_FLAGS)),$(USER_FLAGS),$(USER_FLAGS) $(BUILD_FLAGS))
 $(CHECKS): export GOGC := 400

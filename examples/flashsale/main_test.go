@@ -17,14 +17,22 @@ func TestMain(m *testing.M) {
 	leakcheck.Main(m)
 }
 
-func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
+// The embedded server compiles a script for every call, so on a starved machine requests time out.
+func TestRun_EmbeddedRedis(t *testing.T) {
+	redistest.RetryIfStarved(t, func(t testing.TB) { checkOutput(t, "") })
+}
 
 func TestRun_RealRedis(t *testing.T) { checkOutput(t, redistest.Start(t).Addr()) }
 
-func checkOutput(t *testing.T, addr string) {
+var oversoldUnderLock = regexp.MustCompile(`(?m)^per .*oversold`)
+
+func checkOutput(t testing.TB, addr string) {
 	var out bytes.Buffer
 	small := plan{instances: 3, buyers: 30, purchases: 2, articles: 5, pieces: 4}
 	err := demo.Run(t.Context(), &out, addr, func(ctx context.Context, out io.Writer, addr string) error { return run(ctx, out, addr, small) })
+	if oversoldUnderLock.Match(out.Bytes()) {
+		redistest.Strict(t).Errorf("oversold under a lock:\n%s", &out)
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -193,7 +193,11 @@ func report(out io.Writer, payments, others, created []reply) error {
 	same := !slices.ContainsFunc(created, func(a reply) bool { return a != created[0] })
 	allCounted := handled+refused+paid == len(payments)+len(others)
 	if !allCounted || !same || created[0].status != http.StatusCreated {
-		return errors.New("some submissions got an unexpected response")
+		tally := map[reply]int{}
+		for _, r := range slices.Concat(payments, others, created) {
+			tally[r]++
+		}
+		return fmt.Errorf("some submissions got an unexpected response: %v", tally)
 	}
 	return nil
 }

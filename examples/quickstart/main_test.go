@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,7 +17,13 @@ import (
 
 const want = "order 42: 1 handled, 49 refused; other orders: 20 handled"
 
-func TestRun_EmbeddedRedis(t *testing.T) { checkOutput(t, "") }
+var handledTwice = regexp.MustCompile(`order 42: ([2-9]|\d\d) handled`)
+
+// The embedded server compiles a script for every call, so on a starved machine it cannot serve the
+// burst before the requests time out.
+func TestRun_EmbeddedRedis(t *testing.T) {
+	redistest.RetryIfStarved(t, func(t testing.TB) { checkOutput(t, "") })
+}
 
 // The second run must not be rejected by the first one's cooldowns.
 func TestRun_RealRedis(t *testing.T) {
@@ -25,11 +32,16 @@ func TestRun_RealRedis(t *testing.T) {
 	checkOutput(t, addr)
 }
 
-func checkOutput(t *testing.T, addr string) {
+func checkOutput(t testing.TB, addr string) {
 	var out bytes.Buffer
-	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
+	err := demo.Run(t.Context(), &out, addr, run)
+	if handledTwice.Match(out.Bytes()) {
+		redistest.Strict(t).Errorf("order 42 was paid more than once:\n%s", &out)
+	}
+	if err != nil {
 		t.Fatal(err)
 	}
+
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	if last := lines[len(lines)-1]; last != want {
 		t.Errorf("the last line is %q, want %q\n%s", last, want, out.String())
