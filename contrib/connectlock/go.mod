@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../../
 // The oldest versions that work, so that importing the module upgrades nothing.
 require (
 	connectrpc.com/connect v1.16.2
-	github.com/latchkit/latchkit v0.0.0-20261226024551-6bc5b8b8dbfc
+	github.com/latchkit/latchkit v0.0.0-20261226032050-30acce38f2b5
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20250528174236-200df99c418a
 	google.golang.org/protobuf v1.36.9
 )
