@@ -2,6 +2,7 @@ package compat
 
 import (
 	"encoding/json"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -19,9 +20,8 @@ type user struct {
 func newUser(t *testing.T, env ...string) *user {
 	t.Helper()
 
-	// These commands also download what the user is going to need.
 	service := newModule(t, publicPackages(t, repository(t))...)
-	run(t, repository(t), outsideWorkspace, "go", "list", "-deps", lockctl)
+	downloadDependencies(t, service)
 
 	return &user{
 		service: service,
@@ -36,6 +36,28 @@ func newUser(t *testing.T, env ...string) *user {
 			"GIT_ALLOW_PROTOCOL=file",
 		}, env...),
 	}
+}
+
+// downloadDependencies puts into the machine's cache what a user needs to get latchkit into service
+// and to install lockctl. That is more than a build needs, because go get follows the imports of all
+// platforms and build tags.
+func downloadDependencies(t *testing.T, service string) {
+	t.Helper()
+
+	goMod := readFile(t, filepath.Join(service, "go.mod"))
+	for _, m := range publishedModules(t) {
+		goMod += fmt.Sprintf("require %[1]s v0.0.0\nreplace %[1]s => %[2]q\n", m.path, filepath.Join(repository(t), m.dir))
+	}
+	source := "package service\n"
+	for _, importPath := range publicPackages(t, repository(t)) {
+		source += fmt.Sprintf("import _ %q\n", importPath)
+	}
+
+	dir := t.TempDir()
+	writeFile(t, filepath.Join(dir, "go.mod"), goMod)
+	writeFile(t, filepath.Join(dir, "service.go"), source)
+	run(t, dir, outsideWorkspace, "go", "get", ".")
+	run(t, repository(t), outsideWorkspace, "go", "list", "-deps", lockctl)
 }
 
 // addProxy makes dir the first place where the user looks for modules.
