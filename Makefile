@@ -41,15 +41,13 @@ help: ## List the targets
 
 # The servers are installed while Go compiles, which needs only the C compiler.
 # -count=1: Go's test cache does not notice a change to the documentation or to another module.
-# -p 7: most packages wait more than they compute. The oldest versions are compiled in that time.
+# -p 7: most packages wait more than they compute.
 .PHONY: test
 test: ## Run all tests with the race detector; installs Redis and PostgreSQL if they are missing
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	$(MAKE) servers & go build work && wait $$!
-	GOWORK=off nice -n 19 go build ./... & \
 	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_REQUIRE_PROMTOOL=$(CI) LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) \
-		go test -p 7 -vet=off -count=1 work && wait $$!
-	$(MAKE) -j3 oldest
+		go test -p 7 -vet=off -count=1 work
 	@$(HISTORY_NOTICE)
 
 .PHONY: servers
@@ -63,8 +61,9 @@ quick: ## Run the tests without the race detector; skips those whose server is n
 	@$(HISTORY_NOTICE)
 
 .PHONY: ci
-ci: ## Run what CI runs: test with MariaDB too, conformance, oldest-redis, newest, vet and lint
+ci: ## Run what CI runs: test with MariaDB too, oldest, conformance, oldest-redis, newest, vet and lint
 	$(MAKE) test LATCHKIT_DATABASES=postgres,mariadb
+	$(MAKE) -j3 oldest
 	$(MAKE) conformance oldest-redis newest vet lint
 
 .PHONY: conformance
