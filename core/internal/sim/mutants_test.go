@@ -141,16 +141,16 @@ var mutants = []mutant{
 		},
 	},
 	{
-		"what was locked while the store hung is free for others when it is back",
+		"a key locked during an outage is free for other processes after the recovery",
 		[]edit{{"fallback/acquire.go", "\t\t// The server may have granted it anyway.",
 			"\t\tif errors.Is(err, driver.ErrUnavailable) {\n\t\t\tb.queueReleaseLocked(n, h, driver.After{})\n\t\t}\n\t\t//"}},
 	},
 	{
-		"two engines over one fallback hold a key together, because the store has forgotten it",
+		"two engines over one fallback hold a key together, because Redis has lost it",
 		[]edit{{"fallback/acquire.go", "mirror(ctx, b.toLocalLocked(h, sent)); err != nil {", "mirror(ctx, b.toLocalLocked(h, sent)); err != nil && b == nil {"}},
 	},
 	{
-		"while most nodes of a RedLock say that a key is held, those who wait call each other without end",
+		"RedLock waiters keep waking each other while a majority reports the key as held",
 		[]edit{{"core/internal/redlock/watch.go", "len(w.free) >= r.quorum", "len(w.free) > 0"}},
 	},
 }
