@@ -24,9 +24,9 @@ func Local() Backend { return memory.New() }
 // need ContextTimeoutEnabled: true, MaxRetries: -1, and no ReadTimeout or WriteTimeout below 2 s.
 // See docs/redis.md.
 //
-// [New] returns [ErrInvalidOption] for a nil client, for a Sentinel client that connects to
-// replicas, and for a Ring or a MultiDBClient, which move keys to another server and so allow two
-// holders.
+// [New] returns [ErrInvalidOption] for a nil client, and for a Ring or a MultiDBClient, which move
+// keys to another server and so allow two holders. It cannot recognize a Sentinel client that
+// connects to replicas; every acquisition then fails with an error that names the setting.
 func Redis(rdb redis.UniversalClient) Backend { return redisstore.New(rdb) }
 
 // Timestamp returns a Backend that uses the legacy SETNX and GETSET protocol, so that a service can
