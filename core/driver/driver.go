@@ -92,6 +92,18 @@ type Hold struct {
 	// it, or fails with ErrGone or ErrTaken if it has ended. The key is free when both have ended.
 	Join string
 
+	// Parked is set for the hold that keeps a transferred key locked until a worker resumes it. It
+	// joins the transferred hold, is never extended, and may be released by any process.
+	//
+	// The caller whose Release succeeds gets the lock, so at most one Release may return nil. A
+	// backend that cannot tell whether its own call ended the hold, as after a lost reply, must
+	// return ErrUnavailable.
+	Parked bool
+
+	// Resumed is set if Join names a parked hold, which the engine releases next. From then on the
+	// new hold is the key's ordinary holder.
+	Resumed bool
+
 	// Replicas is the number of replicas that must acknowledge the hold within ReplicaTimeout.
 	// Otherwise Acquire fails.
 	Replicas       int
@@ -101,7 +113,7 @@ type Hold struct {
 	//   - In Extend and Release it is the last fencing token issued under the hold. Later grants
 	//     must not have a smaller one.
 	//   - In Acquire with Join it is the token of the exported hold, which some backends do not
-	//     store.
+	//     store. With Resumed it is 0.
 	//   - In Acquire without Join a non-zero value means that another backend has already granted
 	//     the hold, so it takes precedence over waiters.
 	Fence int64

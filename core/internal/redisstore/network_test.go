@@ -104,6 +104,22 @@ func TestNetwork_LostReplies(t *testing.T) {
 	runConcurrently(t, tests)
 }
 
+// Releasing a parked hold decides which worker runs, so a lost reply must not count as success.
+func TestRelease_ParkedHoldReplyIsLost(t *testing.T) {
+	server := redistest.Start(t)
+	loss := &replyLoss{key: "order", closes: true}
+	s := open(t, loss.client(server))
+	warm(t, s)
+
+	parked := hold("order")
+	parked.Join, parked.Parked = acquire(t, s, hold("order")).Owner, true
+	acquire(t, s, parked)
+
+	loss.armed.Store(true)
+	want(t, release(s, parked), driver.ErrInconclusive)
+	want(t, release(s, parked), driver.ErrTaken)
+}
+
 // The first attempt is lost, and the key is gone before the second. The engine must learn that the
 // completion was not stored.
 func TestRelease_CompletionAfterDataLoss(t *testing.T) {

@@ -14,6 +14,11 @@ import (
 // proto-max-bulk-len or client-query-buffer-limit.
 const minValueLimit = 1_000_000
 
+// errParkedReplyLost is the result of releasing a parked hold that either this call or another
+// worker has ended. Reporting success could let both run.
+var errParkedReplyLost = fmt.Errorf("%w: a reply was lost, so another worker may have used the transfer token",
+	driver.ErrInconclusive)
+
 // Release implements [driver.Backend].
 func (s *Store) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
 	r := requestFor(ctx, h)
@@ -84,6 +89,9 @@ func (s *Store) release(r *request, h driver.Hold, after driver.After) (others b
 	// completion that is kept for longer than this call: the script would have found it.
 	others, err = reply.number(1) > 0, reply.err(r)
 	if r.replyLost && after.Keep < driver.TripLimit && errors.Is(err, driver.ErrLost) {
+		if h.Parked {
+			return others, errParkedReplyLost
+		}
 		return others, nil
 	}
 	if err != nil {
