@@ -65,6 +65,9 @@ type waiter struct {
 	// tried. It is usually nil.
 	cleanupsTried <-chan struct{}
 
+	// overtookRelease is set if another process's asynchronous release may have blocked an attempt.
+	overtookRelease bool
+
 	trace acquireTrace
 }
 
@@ -261,6 +264,7 @@ type pendingAcquire struct {
 // leaves a rollback to undo whatever the call still achieves.
 func (w *waiter) attempt() (driver.Grant, error) {
 	w.awaitCleanups()
+	w.awaitRemoteRelease()
 
 	// Each attempt has its own owner, so that rolling back one cannot release a later one.
 	w.Owner, w.Since = driver.NewOwner(), time.Now()

@@ -28,8 +28,7 @@ type firstTry struct {
 
 // startCleanupLocked runs the first try of c in the background.
 func (ks *keyState) startCleanupLocked(c cleanup) {
-	first := &firstTry{barrier: make(chan struct{})}
-	ks.untriedCleanups = append(ks.untriedCleanups, first)
+	first := ks.beginFirstTryLocked()
 
 	ks.locks.afterUnlock(func() {
 		go func() {
@@ -39,6 +38,12 @@ func (ks *keyState) startCleanupLocked(c cleanup) {
 			ks.finishFirstTryLocked(first)
 		}()
 	})
+}
+
+func (ks *keyState) beginFirstTryLocked() *firstTry {
+	first := &firstTry{barrier: make(chan struct{})}
+	ks.untriedCleanups = append(ks.untriedCleanups, first)
+	return first
 }
 
 func (ks *keyState) finishFirstTryLocked(first *firstTry) {

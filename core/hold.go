@@ -37,6 +37,7 @@ type hold struct {
 	renew          bool  // it is renewed automatically
 	renewing       bool  // a renewal is in flight
 	pinned         bool  // it must not be handed off
+	asyncRelease   bool  // the current holder asked for WithAsyncRelease
 }
 
 func (h *hold) before(other *hold) bool { return h.deadline.Before(other.deadline) }
@@ -139,7 +140,7 @@ func (h *hold) updateBlockerLocked() {
 
 // beginLocked makes w the holder, after a grant or a hand-off, and returns its lease.
 func (h *hold) beginLocked(w *waiter, now time.Time) *Lease {
-	h.began = now
+	h.began, h.asyncRelease = now, w.asyncRelease
 	h.key.locks.activeHolds++
 	h.traceBeginLocked(w)
 	return h.addLeaseLocked(w)

@@ -17,6 +17,7 @@ import (
 //   - reply.go acts on the backend's reply. refusal.go decides between busy and unavailable.
 //   - A granted lock is a hold (hold.go) with one or more leases (lease.go, reenter.go). It is renewed
 //     (renewal.go) until it is released (release.go), handed off (handoff.go) or lost.
+//     Optionally the release does not wait for its reply (async_release.go).
 //   - Backend calls that no caller waits for are cleanups (cleanup.go): they roll back an attempt
 //     (rollback.go) or store a result (completion.go).
 
@@ -52,6 +53,9 @@ type Locks struct {
 	completions      int // completions that are being retried
 	rollbacks        int // rollbacks that are not finished
 	runningCallbacks int // deferred callbacks that have not returned
+
+	asyncReleases       int     // the active holds whose asynchronous release is in flight
+	failedReleaseLogged instant // when a failed asynchronous release was last logged
 
 	backendEvents eventQueue
 	breakers      map[string]Breaker

@@ -74,6 +74,19 @@ func (locks *Locks) logResultDroppedLocked(key string, size int) {
 		slog.String("next", "the server rejects values of this size: store less, or raise proto-max-bulk-len"))
 }
 
+// logFailedReleaseLocked logs the error of a release that no caller waits for, at most once a second.
+func (locks *Locks) logFailedReleaseLocked(key string, err error) {
+	now := locks.now()
+	if last := locks.failedReleaseLogged; last != 0 && time.Duration(now-last) < time.Second {
+		return
+	}
+
+	locks.failedReleaseLogged = now
+	locks.warnLocked("latchkit: asynchronous release failed", keyAttr(key), slog.Any("error", err),
+		slog.String("next", "the key stays locked until a retry succeeds or its TTL ends: "+
+			"check Redis, and call Locks.Close before closing the client"))
+}
+
 func (locks *Locks) warnLocked(message string, attrs ...slog.Attr) {
 	locks.notifyLocked("logger", func() {
 		locks.guard.Log(func(logger *slog.Logger) {

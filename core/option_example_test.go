@@ -140,3 +140,21 @@ func ExampleNotAcquiredError_mismatch() {
 	fmt.Println(errors.As(err, &busy) && busy.Mismatch)
 	// Output: true
 }
+
+func ExampleWithAsyncRelease() {
+	locks, err := core.New(core.Local(), core.WithAsyncRelease())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	ctx := context.Background()
+	defer locks.Close(ctx) // waits for the releases in flight
+
+	for range 2 {
+		lease, err := locks.Acquire(ctx, "order:42")
+		fmt.Println(err, lease.Release(ctx)) // Release does not wait for the backend
+	}
+	// Output:
+	// <nil> <nil>
+	// <nil> <nil>
+}

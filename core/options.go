@@ -49,13 +49,14 @@ type Option func(*settings)
 type settings struct {
 	// Hold has the settings that are passed to the backend, including the prefix in Key.
 	driver.Hold
-	wait    time.Duration
-	renew   bool
-	maxHold time.Duration
-	tracer  Tracer
-	logger  *slog.Logger    // nil means slog.Default
-	closing <-chan struct{} // the engine's; see watchClose
-	err     error           // the error of the first invalid option
+	wait         time.Duration
+	renew        bool
+	asyncRelease bool
+	maxHold      time.Duration
+	tracer       Tracer
+	logger       *slog.Logger    // nil means slog.Default
+	closing      <-chan struct{} // the engine's; see watchClose
+	err          error           // the error of the first invalid option
 }
 
 func defaults() settings {

@@ -15,7 +15,7 @@ const minResultKeep = 5 * time.Second
 
 // Release ends the lease and frees the lock. It works even if ctx has ended, and makes at most one
 // backend call, which a backend must end within 2 s. Whatever it returns, the lease is over and its
-// context is canceled.
+// context is canceled. With [WithAsyncRelease] it does not wait for that call.
 //
 // The errors are:
 //   - [ErrLost] if the lease had already ended. Another holder's lock is not touched.
@@ -83,6 +83,11 @@ func (l *Lease) release(ctx context.Context, after driver.After) error {
 	}
 
 	step, err := l.releaseLocked(after)
+	if step == releaseNeedsBackend && l.mayReleaseAsyncLocked() {
+		l.hold.releaseAsyncLocked(ctx, span)
+		locks.unlockAndNotify()
+		return nil
+	}
 	if step == releaseNeedsBackend {
 		call := l.hold.beginReleaseLocked()
 		locks.unlock()
@@ -136,7 +141,7 @@ func (l *Lease) releaseLocked(after driver.After) (releaseStep, error) {
 	}
 }
 
-// releaseCall is a call of the backend's Release that a caller waits for.
+// releaseCall is the first call of the backend's Release for a hold.
 type releaseCall struct {
 	after      driver.After
 	completion *completion // nil unless the key is being completed

@@ -130,6 +130,10 @@ func (w *waiter) retryOrFailLocked(err error, mayBeStale bool) transition {
 		w.cleanupsTried = ks.cleanupBarrierLocked()
 		w.startAttemptLocked()
 		return transition{step: stepAttempt}
+	case isHeld && w.mayHaveOvertakenReleaseLocked():
+		w.overtookRelease = true
+		w.startAttemptLocked()
+		return transition{step: stepAttempt}
 	}
 	return w.failLocked(err)
 }

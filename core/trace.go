@@ -36,7 +36,8 @@ type Tracer interface {
 	HoldStart(e HoldStart)
 	HoldEnd(e HoldEnd)
 
-	// ReleaseStart and ReleaseEnd enclose a Release that ends a hold or finds it lost.
+	// ReleaseStart and ReleaseEnd enclose a Release that ends a hold or finds it lost. With
+	// WithAsyncRelease, ReleaseEnd may come later and on another goroutine.
 	ReleaseStart(ctx context.Context, e ReleaseStart) context.Context
 	ReleaseEnd(ctx context.Context, e ReleaseEnd)
 
