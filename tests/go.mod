@@ -34,8 +34,11 @@ require (
 )
 
 require (
+	github.com/go-co-op/gocron/v2 v2.16.2 // indirect
 	github.com/go-kratos/aegis v0.2.0 // indirect
 	github.com/gorilla/mux v1.8.1 // indirect
+	github.com/jonboulle/clockwork v0.5.0 // indirect
+	github.com/robfig/cron/v3 v3.0.1 // indirect
 	golang.org/x/time v0.15.0 // indirect
 	golang.org/x/tools/go/packages/packagestest v0.1.1-deprecated // indirect
 )
@@ -93,6 +96,7 @@ require (
 	github.com/labstack/gommon v0.5.0 // indirect
 	github.com/latchkit/latchkit/contrib/connectlock v0.0.0-00010101000000-000000000000
 	github.com/latchkit/latchkit/contrib/fiberlock v0.0.0-00010101000000-000000000000
+	github.com/latchkit/latchkit/contrib/gocronlock v0.0.0-00010101000000-000000000000
 	github.com/leodido/go-urn v1.4.0 // indirect
 	github.com/mattn/go-colorable v0.1.15 // indirect
 	github.com/mattn/go-isatty v0.0.24 // indirect
@@ -153,3 +157,5 @@ require (
 replace github.com/latchkit/latchkit/contrib/connectlock => ../contrib/connectlock
 
 replace github.com/latchkit/latchkit/contrib/fiberlock => ../contrib/fiberlock
+
+replace github.com/latchkit/latchkit/contrib/gocronlock => ../contrib/gocronlock

@@ -10,12 +10,15 @@ import (
 	"golang.org/x/exp/apidiff"
 )
 
-func TestAPI_SinceFormat2Release(t *testing.T) {
+// TestAPI_OnlyGrows compares the packages of the root module and of the nested modules.
+func TestAPI_OnlyGrows(t *testing.T) {
 	t.Parallel()
 
-	for _, change := range incompatibleChanges(t, extract(t, format2Release), repository(t)) {
-		t.Error(change)
-	}
+	forEachRelease(t, compatibleReleases, func(t *testing.T, releaseDir string) {
+		for _, change := range incompatibleChanges(t, releaseDir, repository(t)) {
+			t.Error(change)
+		}
+	})
 }
 
 // TestAPI_SinceFormat1Release allows exactly the differences that docs/upgrading.md lists.

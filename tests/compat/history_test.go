@@ -12,11 +12,28 @@ import (
 
 const rootModule = "github.com/latchkit/latchkit"
 
-// The commits that count as released. Their names give the storage format that they write.
+// The commits that count as released. Their names give the storage format that they introduced.
 const (
 	format1Release = "95b3d6e48e7e4d9662c7e88368a6588603b13602"
 	format2Release = "48eb7b77786d2e1442e2b93cb895e9c703afd9f2"
+
+	sqlFormat1Release = "4813fa4daeeea59f623cdca6ea17e479bf6acbbd"
 )
+
+// compatibleReleases are the releases for which all promises of RELEASE.md hold.
+var compatibleReleases = []string{format2Release, sqlFormat1Release}
+
+// forEachRelease runs test in parallel with the files of each release.
+func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
+	t.Helper()
+
+	for _, commit := range releases {
+		t.Run(commit[:7], func(t *testing.T) {
+			t.Parallel()
+			test(t, extract(t, commit))
+		})
+	}
+}
 
 // repository returns the absolute path of the checkout under test.
 func repository(t *testing.T) string {

@@ -13,7 +13,10 @@ import (
 func TestAPI_NamesInOutput(t *testing.T) {
 	t.Parallel()
 
-	oldDir := extract(t, format2Release)
+	forEachRelease(t, compatibleReleases, checkNamesInOutput)
+}
+
+func checkNamesInOutput(t *testing.T, oldDir string) {
 	for _, c := range []struct{ what, files, pattern string }{
 		{"flag of lockctl", "cmd/lockctl/*.go", `flags\.\w+\((?:&[\w.]+, )?"([a-z][\w-]*)"`},
 		{"JSON field of lockctl", "cmd/lockctl/*.go", `json:"(\w+)`},

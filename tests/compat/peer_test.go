@@ -21,15 +21,28 @@ const longWait = 30 * time.Second
 func buildPeer(t *testing.T, libraryDir string, files ...string) string {
 	t.Helper()
 
+	return buildPeerIn(t, newPeerModule(t, libraryDir, files...), libraryDir)
+}
+
+// newPeerModule makes a module with the given files of the peer program.
+func newPeerModule(t *testing.T, libraryDir string, files ...string) string {
+	t.Helper()
+
 	dir := newModule(t, "./tests/compat/peer")
 	for _, name := range files {
 		writeFile(t, filepath.Join(dir, name), readFile(t, filepath.Join("peer", name)))
 	}
 	writeFile(t, filepath.Join(dir, "go.sum"), readFile(t, "../go.sum")+readFile(t, "../../go.sum"))
 	run(t, dir, outsideWorkspace, "go", "mod", "edit", "-require="+rootModule+"@v0.0.0", "-replace="+rootModule+"="+libraryDir)
+	return dir
+}
+
+// buildPeerIn builds a module of newPeerModule, and returns the path of the binary.
+func buildPeerIn(t *testing.T, dir, libraryDir string) string {
+	t.Helper()
 
 	// The library's own requirements are hidden, because those of an earlier release may be newer
-	// than the workspace's. Only what it stores in Redis matters here.
+	// than the workspace's. Only what it stores matters here.
 	bare, overlay := filepath.Join(dir, "bare.mod"), filepath.Join(dir, "overlay.json")
 	writeFile(t, bare, "module "+rootModule+"\n\ngo 1.25.0\n")
 	writeFile(t, overlay, fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(libraryDir, "go.mod"), bare))

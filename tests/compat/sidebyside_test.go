@@ -44,13 +44,18 @@ func startDeployment(t *testing.T, backend string) deployment {
 // A scenario runs with a and b in both orders. key is unique to the run.
 type scenario func(t *testing.T, d deployment, a, b *peer, key string)
 
-// TestSideBySide runs a process of 48eb7b7 and one of the working tree on the same servers, as a
+// TestSideBySide runs a process of a release and one of the working tree on the same servers, as a
 // rolling upgrade does.
 func TestSideBySide(t *testing.T) {
 	t.Parallel()
 
-	oldBinary := buildPeer(t, extract(t, format2Release), "main.go", "replay.go")
 	newBinary := buildPeer(t, repository(t), "main.go", "replay.go")
+	forEachRelease(t, compatibleReleases, func(t *testing.T, releaseDir string) {
+		runSideBySide(t, buildPeer(t, releaseDir, "main.go", "replay.go"), newBinary)
+	})
+}
+
+func runSideBySide(t *testing.T, oldBinary, newBinary string) {
 	scenarios := map[string]scenario{
 		"Exclusion":      testExclusion,
 		"SharedHolders":  testSharedHolders,

@@ -45,7 +45,7 @@ func loadTrees(t *testing.T, oldDir, newDir string) (oldTree, newTree *sourceTre
 	dependencies := importer.ForCompiler(fset, "gc", func(importPath string) (io.ReadCloser, error) {
 		file, found := exports[importPath]
 		if !found {
-			// Only an earlier release, or an adapter that it did not have, imports this package.
+			// Only an earlier release imports this package.
 			var err error
 			if file, err = tryRun(".", nil, "go", "list", "-export", "-f", "{{.Export}}", importPath); err != nil {
 				return nil, err
@@ -61,7 +61,7 @@ func loadTrees(t *testing.T, oldDir, newDir string) (oldTree, newTree *sourceTre
 // exportFiles maps the import paths of the library's dependencies to their compiled export data.
 var exportFiles = sync.OnceValues(func() (map[string]string, error) {
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
-	for _, name := range []string{"core/locktest", "echo5lock", "echolock", "fallback", "ginlock", "grpclock", "httplock", "otellock"} {
+	for _, name := range []string{"contrib/...", "core/locktest", "echo5lock", "echolock", "fallback", "ginlock", "grpclock", "httplock", "otellock", "sqllock"} {
 		args = append(args, path.Join(rootModule, name))
 	}
 	out, err := tryRun(".", nil, "go", args...)

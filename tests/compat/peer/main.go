@@ -1,6 +1,6 @@
 // Peer is a service whose locks a test controls over HTTP. The tests of package compat build it
-// against several releases, so main.go uses only the API of 95b3d6e and replay.go only that of
-// 48eb7b7.
+// against several releases, so main.go uses only the API of 95b3d6e, replay.go only that of
+// 48eb7b7, and nested.go and sql.go only that of 4813fa4.
 //
 // It prints its address and runs until its standard input is closed.
 package main
@@ -54,10 +54,14 @@ type peer struct {
 	leases map[string]*core.Lease
 }
 
+// keep is how long results are stored.
+const keep = time.Minute
+
 var ownerSecret = []byte("a secret for tests only")
 
-// addReplayRoutes is set by replay.go, which is left out for a release without replay.
-var addReplayRoutes = func(*peer) {}
+// extensions add the commands and routes of the other files. A test leaves out the files that a
+// release cannot compile.
+var extensions []func(*peer)
 
 func main() {
 	name := flag.String("name", "", "label of the locks")
@@ -77,7 +81,9 @@ func main() {
 	p.handle("export", p.export)
 	p.handle("inspect", p.inspect)
 	p.handle("force", p.force)
-	addReplayRoutes(p)
+	for _, extend := range extensions {
+		extend(p)
+	}
 
 	listener := listen()
 	go func() { log.Fatal(http.Serve(listener, p.mux)) }()

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log"
 	"net/http"
-	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -15,10 +14,8 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 )
 
-const keep = time.Minute
-
 func init() {
-	addReplayRoutes = func(p *peer) {
+	extensions = append(extensions, func(p *peer) {
 		p.handle("once", p.once)
 		p.serveHTTPRoutes()
 
@@ -26,7 +23,7 @@ func init() {
 		p.handle("grpc-address", func(context.Context, request) (response, error) {
 			return response{Value: grpcAddr}, nil
 		})
-	}
+	})
 }
 
 type receipt struct {
