@@ -36,6 +36,33 @@ func TestCheck_InvalidConfiguration(t *testing.T) {
 	}
 }
 
+// Half of an even number of nodes is no majority: another process may have the other half.
+func TestAcquire_NeedsMoreThanHalfOfTheNodes(t *testing.T) {
+	for size, maxStopped := range map[int]int{3: 1, 4: 1, 5: 2, 6: 2} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes, backends := newNodes(size)
+			r := newEnrolled(t, backends)
+			first, second := hold("first"), hold("second")
+			mustAcquire(t, r, &first)
+
+			for _, n := range nodes[:maxStopped] {
+				n.stop()
+			}
+			mustAcquire(t, r, &second)
+
+			nodes[maxStopped].stop()
+			if err := attempt(r); !errors.Is(err, driver.ErrUnavailable) {
+				t.Errorf("%d of %d nodes run: got %v, want ErrUnavailable", size-maxStopped-1, size, err)
+			}
+
+			for _, n := range nodes[:maxStopped+1] {
+				n.resume()
+			}
+			time.Sleep(10 * time.Second) // let the background work finish
+		})
+	}
+}
+
 func TestSubscribe_Cancel(t *testing.T) {
 	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
 		var events atomic.Int64
