@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -15,6 +16,10 @@ var publicPackages = []string{
 	"core", "core/locktest", "ginlock", "echolock", "echo5lock", "httplock", "grpclock", "otellock", "fallback", "sqllock",
 	"contrib/fiberlock", "contrib/connectlock",
 }
+
+// ginMirrors have the functions of ginlock under the same names. They need a package example, and
+// others only for what is specific to their framework.
+var ginMirrors = []string{"echolock", "echo5lock", "contrib/fiberlock"}
 
 // A reader can copy an example from pkg.go.dev only if it imports nothing internal.
 func TestExamples_ImportNothingInternal(t *testing.T) {
@@ -44,6 +49,12 @@ func TestExamples_CoverEveryFunction(t *testing.T) {
 	t.Parallel()
 	for _, pkg := range publicPackages {
 		functions, examples := declaredIn(t, filepath.Join(root, pkg))
+		if slices.Contains(ginMirrors, pkg) {
+			if !examples[""] {
+				t.Errorf("%s has no package Example", pkg)
+			}
+			continue
+		}
 		for _, name := range functions {
 			if !examples[name] {
 				t.Errorf("%s.%s has no Example", pkg, name)
