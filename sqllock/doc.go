@@ -43,6 +43,7 @@
 // # Errors
 //
 // Every error or panic in Once or Fence rolls the transaction back, so a caller that ignores the
-// error cannot commit. The driver's error stays reachable through [errors.As]. After a
-// serialization failure or a deadlock, run the whole transaction again.
+// error cannot commit. [Managed] leaves the rollback to the transaction's owner. The driver's error
+// stays reachable through [errors.As]. After a serialization failure or a deadlock, run the whole
+// transaction again.
 package sqllock

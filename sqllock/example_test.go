@@ -105,6 +105,32 @@ func ExampleSubmissionOf() {
 	// Output: submission:8e03978e 24h0m0s
 }
 
+// A unit test calls a handler without its middleware.
+func ExampleWithSubmission() {
+	pay := func(_ http.ResponseWriter, r *http.Request) {
+		fmt.Println(sqllock.SubmissionOf(r.Context()).Key) // as it would pass it to Once
+	}
+
+	ctx := sqllock.WithSubmission(context.Background(), sqllock.Submission{Key: "first click", Keep: time.Hour})
+	pay(httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/orders/42/pay", nil))
+	// Output: first click
+}
+
+// transact stands for a helper that commits if fn returns nil, and otherwise rolls back.
+var transact func(ctx context.Context, fn func(*sql.Tx) error) error
+
+func ExampleManaged() {
+	err := transact(ctx, func(tx *sql.Tx) error {
+		in := sqllock.Managed(sqllock.Postgres.Tx(tx))
+		_, err := sqllock.Once(ctx, in, sqllock.SubmissionOf(ctx), func() (id int64, err error) {
+			err = tx.QueryRowContext(ctx, `INSERT INTO payments (order_id) VALUES (42) RETURNING id`).Scan(&id)
+			return id, err
+		})
+		return err // transact rolls back
+	})
+	fmt.Println(err)
+}
+
 func ExampleDialect_Schema() {
 	if _, err := db.ExecContext(ctx, sqllock.Postgres.Schema()); err != nil {
 		log.Fatal(err)

@@ -27,7 +27,7 @@ const fenceKeep = 31 * 24 * time.Hour
 // the resource that the transaction changes. [core.FromContext] returns the innermost lease: if that
 // is the one on an idempotency key, Fence succeeds and protects nothing.
 //
-// Any error rolls tx back:
+// Any error rolls tx back, unless it is [Managed]:
 //
 //   - [core.ErrLost]: the lease has ended, or a greater token was recorded.
 //   - [core.ErrLost] and [core.ErrUnavailable]: the lease is degraded, that is, held by a fallback.

@@ -27,14 +27,14 @@ const maxClaims = 3
 //
 // Once works at every isolation level, and needs neither a lease nor Redis.
 //
-// Any error or panic rolls tx back, and nothing is remembered: the next call runs fn. Besides the
-// errors of fn and the driver, Once returns:
+// Any error or panic rolls tx back, unless it is [Managed], and nothing is remembered: the next call
+// runs fn. Besides the errors of fn and the driver, Once returns:
 //
 //   - [ErrMismatch]: the key was committed with another fingerprint.
 //   - [core.ErrInvalidKey]: the key is empty.
 //   - [core.ErrInvalidOption]: Keep is under 1 s, or JSON cannot carry T or the value.
 //   - [core.ErrConflict]: the record has no value, because fn committed by itself or called Once with
-//     the same key.
+//     the same key, or a managed transaction went on after an error.
 //
 // A recorded value that no longer decodes as a T is an error too. It never causes a second run.
 // As usual in JSON, a field that was added or renamed since the value was recorded is left zero
@@ -136,7 +136,7 @@ func (r record) claimOrLoad(ctx context.Context) (result []byte, err error) {
 			admit.MarkRejected(ctx)
 			return nil, fmt.Errorf("%w: once %s", ErrMismatch, driver.Quote(r.Key))
 		case len(result) == 0:
-			return nil, fmt.Errorf("%w: once %s: the record has no value: the function committed by itself, or called Once with its own key",
+			return nil, fmt.Errorf("%w: once %s: the record has no value: the function committed by itself or called Once with its own key, or a Managed transaction went on after an error",
 				core.ErrConflict, driver.Quote(r.Key))
 		}
 		return result, nil

@@ -38,9 +38,15 @@ type Submission struct {
 // The key does not include the prefix of the [core.Locks]. If tenants or services share the table,
 // make them part of the key.
 //
-// Without WithReplay it returns the zero Submission, which [Once] refuses.
+// Without WithReplay or [WithSubmission] it returns the zero Submission, which [Once] refuses.
 func SubmissionOf(ctx context.Context) Submission {
 	return Submission(admit.SubmissionOf(ctx))
+}
+
+// WithSubmission returns a context for which [SubmissionOf] returns s. It lets a unit test call a
+// handler without its middleware. A WithReplay middleware that runs under the context replaces s.
+func WithSubmission(ctx context.Context, s Submission) context.Context {
+	return admit.WithSubmission(ctx, admit.Submission(s))
 }
 
 func (s Submission) validate() error {

@@ -16,8 +16,9 @@ const rollbackTimeout = 2 * time.Second
 // Tx is an open transaction of the caller's, as [Once] and [Fence] take it. Make one with
 // [Dialect.Tx] or [Pgx]. The caller still commits the underlying transaction.
 type Tx struct {
-	dialect Dialect
-	conn    conn
+	dialect   Dialect
+	conn      conn
+	isManaged bool // its owner rolls it back
 }
 
 // SQLTx is what the package needs of a database/sql transaction. *sql.Tx, *sqlx.Tx and gorm.Tx
@@ -51,8 +52,20 @@ func Pgx[Tag interface{ RowsAffected() int64 }, Row interface{ Scan(dest ...any)
 	return Tx{dialect: Postgres, conn: pgxConn[Tag, Row]{tx}}
 }
 
-// run calls step, and rolls the transaction back unless step returns nil. That includes a panic and
-// runtime.Goexit.
+// Managed returns tx as a transaction that its owner rolls back, as GORM's Transaction and go-zero's
+// TransactCtx do. [Once] and [Fence] then only return their errors. Use it if the owner would report
+// its own rollback as failed, or rolls back only to a savepoint.
+//
+// Return every error of Once and Fence to the owner. A commit after such an error keeps what was
+// written before it, and can leave a record without a value, for which retries get
+// [core.ErrConflict].
+func Managed(tx Tx) Tx {
+	tx.isManaged = true
+	return tx
+}
+
+// run calls step, and rolls the transaction back unless step returns nil or the transaction is
+// managed. It also does so after a panic and runtime.Goexit.
 func (tx Tx) run(ctx context.Context, step func(*statements) error) error {
 	if tx.conn == nil {
 		return fmt.Errorf("%w: sqllock needs an open transaction, wrapped by Dialect.Tx or Pgx", core.ErrInvalidOption)
@@ -60,7 +73,7 @@ func (tx Tx) run(ctx context.Context, step func(*statements) error) error {
 
 	succeeded := false
 	defer func() {
-		if !succeeded {
+		if !succeeded && !tx.isManaged {
 			// A rollback fails only if the transaction or its connection has already ended.
 			_ = tx.conn.rollback(ctx)
 		}

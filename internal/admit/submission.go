@@ -22,13 +22,27 @@ type Submission struct {
 	Keep time.Duration
 }
 
-// SubmissionOf returns the submission of the innermost admission with Replay that ctx runs under,
-// or the zero Submission if there is none.
+// givenSubmission is the context value of WithSubmission.
+type givenSubmission struct {
+	Submission
+	under *Admission // the innermost admission around it, or nil
+}
+
+type givenSubmissionKey struct{}
+
+// WithSubmission returns a context that has the submission s without an admission.
+func WithSubmission(ctx context.Context, s Submission) context.Context {
+	return context.WithValue(ctx, givenSubmissionKey{}, givenSubmission{s, admissionOf(ctx)})
+}
+
+// SubmissionOf returns the innermost submission that ctx runs under, which is that of an admission
+// with Replay or of WithSubmission. It returns the zero Submission if there is none.
 func SubmissionOf(ctx context.Context) Submission {
-	for a := admissionOf(ctx); a != nil; a = admissionOf(a.outer) {
+	given, _ := ctx.Value(givenSubmissionKey{}).(givenSubmission)
+	for a := admissionOf(ctx); a != nil && a != given.under; a = admissionOf(a.outer) {
 		if a.submission != nil {
 			return a.submission.Submission
 		}
 	}
-	return Submission{}
+	return given.Submission
 }

@@ -209,14 +209,18 @@ func (db *database) usePgx() {
 	}
 }
 
-func (db *database) useGORM(config *gorm.Config) {
+func (db *database) openGORM(config *gorm.Config) *gorm.DB {
 	dialector := gormpostgres.New(gormpostgres.Config{Conn: db.DB})
 	if db.dialect == sqllock.MySQL {
 		dialector = gormmysql.New(gormmysql.Config{Conn: db.DB})
 	}
 	orm, err := gorm.Open(dialector, config)
 	must(db.t, err)
+	return orm
+}
 
+func (db *database) useGORM(config *gorm.Config) {
+	orm := db.openGORM(config)
 	db.beginTx = func(ctx context.Context, level sql.IsolationLevel) (*transaction, error) {
 		tx := orm.WithContext(ctx).Begin(&sql.TxOptions{Isolation: level})
 		if tx.Error != nil {
