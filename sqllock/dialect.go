@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"database/sql"
+	"errors"
 	"fmt"
 
 	"github.com/latchkit/latchkit/core"
@@ -52,6 +53,9 @@ type statements struct {
 
 	// sweep deletes up to sweepBatch expired rows in a transaction of its own.
 	sweep func(ctx context.Context, db *sql.DB) (deleted int64, err error)
+
+	// isTableMissing reports whether a statement has failed with err because the table is missing.
+	isTableMissing func(ctx context.Context, queryRow queryRowFunc, err error) bool
 }
 
 func (d Dialect) statements() (*statements, error) {
@@ -80,10 +84,27 @@ func rowID(kind, key string) []byte {
 	return sum[:]
 }
 
-// firstUseError wraps the failure of a call's first statement. That is where a missing table shows,
-// and drivers have no common way to report one.
-func firstUseError(kind, key string, err error) error {
-	return fmt.Errorf("latchkit: %s%s: write to table latchkit (which Dialect.Schema creates): %w", kind, driver.Quote(key), err)
+// firstUseError wraps the failure of a call's first statement, which is where a missing table shows.
+func (s *statements) firstUseError(ctx context.Context, c conn, kind, key string, err error) error {
+	return fmt.Errorf("latchkit: %s%s: %w", kind, driver.Quote(key), s.explainMissingTable(ctx, c.queryRow, err))
+}
+
+// explainMissingTable adds the remedy to err if its cause is that the table is missing.
+func (s *statements) explainMissingTable(ctx context.Context, queryRow queryRowFunc, err error) error {
+	if s.isTableMissing(ctx, queryRow, err) {
+		return fmt.Errorf("table latchkit was not found (Dialect.Schema creates it): %w", err)
+	}
+	return err
+}
+
+type queryRowFunc func(ctx context.Context, query string, args ...any) scanner
+
+// isMissingFromCatalog returns the isTableMissing of MySQL or SQLite, whose drivers have no common
+// way to report an error's code. lookUp returns a row if the table exists.
+func isMissingFromCatalog(lookUp string) func(context.Context, queryRowFunc, error) bool {
+	return func(ctx context.Context, queryRow queryRowFunc, _ error) bool {
+		return errors.Is(queryRow(ctx, lookUp).Scan(new(int)), sql.ErrNoRows)
+	}
 }
 
 // storeByUpdate is the store of MySQL and SQLite.

@@ -47,7 +47,7 @@ func Fence(ctx context.Context, tx Tx, lease *core.Lease) error {
 			return errors.Join(leaseErr, err)
 		}
 		if err != nil {
-			return firstUseError(fenceRow, key, err)
+			return stmts.firstUseError(ctx, tx.conn, fenceRow, key, err)
 		}
 		if newest > token {
 			return fmt.Errorf("%w: fence %s: a later holder has recorded token %d, and this lease has %d",

@@ -27,6 +27,9 @@ var mysql = statements{
 	store:      storeByUpdate,
 	raiseFence: raiseFenceMySQL,
 	sweep:      sweepMySQL,
+
+	isTableMissing: isMissingFromCatalog(`SELECT 1 FROM information_schema.tables
+		WHERE table_schema = DATABASE() AND table_name = 'latchkit'`),
 }
 
 // raiseFenceMySQL reads the row back with a locking read, which does not start the transaction's
@@ -43,45 +46,13 @@ func raiseFenceMySQL(ctx context.Context, c conn, id []byte, token, keep int64) 
 	return newest, err
 }
 
-// sweepMySQL locks the rows first, because DELETE has no SKIP LOCKED.
+// sweepMySQL locks the rows in a subquery, because DELETE has no SKIP LOCKED. The join reads the
+// subquery first and looks up each row by its key. With IN the optimizer may choose a scan, even
+// against an index hint, and a scan waits for the rows that were skipped.
 func sweepMySQL(ctx context.Context, db *sql.DB) (int64, error) {
 	return inSweepTx(ctx, db, func(tx *sql.Tx) (int64, error) {
-		ids, err := lockExpiredMySQL(ctx, tx)
-		if err != nil || len(ids) == 0 {
-			return 0, err
-		}
-
-		// For a list of ids the optimizer may choose a scan, even against an index hint, and a scan
-		// waits for the rows that were skipped.
-		remove, err := tx.PrepareContext(ctx, `DELETE FROM latchkit WHERE id = ?`)
-		if err != nil {
-			return 0, err
-		}
-		defer remove.Close()
-
-		for _, id := range ids {
-			if _, err := remove.ExecContext(ctx, id); err != nil {
-				return 0, err
-			}
-		}
-		return int64(len(ids)), nil
+		return sqlConn{tx}.exec(ctx, `DELETE latchkit FROM (
+				SELECT id FROM latchkit WHERE expires < UTC_TIMESTAMP(6) ORDER BY expires LIMIT ? FOR UPDATE SKIP LOCKED
+			) AS expired STRAIGHT_JOIN latchkit FORCE INDEX (PRIMARY) ON latchkit.id = expired.id`, sweepBatch)
 	})
-}
-
-func lockExpiredMySQL(ctx context.Context, tx *sql.Tx) (ids [][]byte, err error) {
-	rows, err := tx.QueryContext(ctx, `SELECT id FROM latchkit
-		WHERE expires < UTC_TIMESTAMP(6) ORDER BY expires LIMIT ? FOR UPDATE SKIP LOCKED`, sweepBatch)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-
-	for rows.Next() {
-		var id []byte
-		if err := rows.Scan(&id); err != nil {
-			return nil, err
-		}
-		ids = append(ids, id)
-	}
-	return ids, rows.Err()
 }

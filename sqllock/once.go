@@ -117,7 +117,7 @@ func (r record) claimOrLoad(ctx context.Context) (result []byte, err error) {
 	for range maxClaims {
 		inserted, err := r.conn.exec(ctx, r.stmts.claim, r.id, fingerprint, r.Keep.Milliseconds())
 		if err != nil {
-			return nil, firstUseError(onceRow, r.Key, err)
+			return nil, r.stmts.firstUseError(ctx, r.conn, onceRow, r.Key, err)
 		}
 		if inserted > 0 {
 			return nil, nil

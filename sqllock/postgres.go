@@ -47,6 +47,15 @@ $$`,
 	store:      storePostgres,
 	raiseFence: raiseFencePostgres,
 	sweep:      sweepPostgres,
+
+	isTableMissing: isUndefinedTable,
+}
+
+// isUndefinedTable reads the error's code, because a failed transaction accepts no more queries. The
+// errors of pgx and lib/pq have the method.
+func isUndefinedTable(_ context.Context, _ queryRowFunc, err error) bool {
+	var coded interface{ SQLState() string }
+	return errors.As(err, &coded) && coded.SQLState() == "42P01"
 }
 
 // storePostgres uses ON CONFLICT instead of UPDATE for the same reason as load. If the claim was

@@ -28,6 +28,8 @@ CREATE INDEX IF NOT EXISTS latchkit_expires ON latchkit (expires)`,
 	store:      storeByUpdate,
 	raiseFence: raiseFenceSQLite,
 	sweep:      sweepSQLite,
+
+	isTableMissing: isMissingFromCatalog(`SELECT 1 FROM pragma_table_info('latchkit')`),
 }
 
 func raiseFenceSQLite(ctx context.Context, c conn, id []byte, token, keep int64) (newest int64, err error) {

@@ -30,7 +30,10 @@ func (d Dialect) Sweep(ctx context.Context, db *sql.DB) (deleted int64, err erro
 	for {
 		n, err := stmts.sweep(ctx, db)
 		if err != nil {
-			return deleted, fmt.Errorf("latchkit: sweep table latchkit (which Dialect.Schema creates): %w", err)
+			queryRow := func(ctx context.Context, query string, args ...any) scanner {
+				return db.QueryRowContext(ctx, query, args...)
+			}
+			return deleted, fmt.Errorf("latchkit: sweep: %w", stmts.explainMissingTable(ctx, queryRow, err))
 		}
 		deleted += n
 		if n < sweepBatch {

@@ -31,7 +31,8 @@ type SQLTx interface {
 }
 
 // Tx wraps a database/sql transaction on a database of this dialect. With GORM, pass
-// tx.Statement.ConnPool.(gorm.Tx).
+// tx.Statement.ConnPool.(gorm.Tx). With bun, pass tx.Tx, because a bun.Tx does not send parameters
+// to the database.
 func (d Dialect) Tx(tx SQLTx) Tx {
 	if tx == nil || tx == (*sql.Tx)(nil) {
 		return Tx{dialect: d}

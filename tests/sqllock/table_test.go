@@ -31,6 +31,15 @@ func (db *database) expireAll() {
 	db.exec(`UPDATE latchkit SET expires = ` + db.timeLiteral(time.Now().Add(-time.Hour)))
 }
 
+func (db *database) insertExpired(rows int) {
+	past := db.timeLiteral(time.Now().Add(-time.Hour))
+	var values []string
+	for i := range rows {
+		values = append(values, fmt.Sprintf("('%032d', %s)", i, past))
+	}
+	db.exec(`INSERT INTO latchkit (id, expires) VALUES ` + strings.Join(values, ", "))
+}
+
 func (db *database) wantExpiry(in time.Duration) {
 	db.t.Helper()
 	at := time.Now().Add(in)
@@ -120,12 +129,7 @@ func TestSweep_RecordCountsUntilItIsDeleted(t *testing.T) {
 func TestSweep_ConcurrentBatches(t *testing.T) {
 	onEachEngine(t, func(t *testing.T, db *database) {
 		const rows = 1600 // more than a batch for each sweeper
-		past := db.timeLiteral(time.Now().Add(-time.Hour))
-		var values []string
-		for i := range rows {
-			values = append(values, fmt.Sprintf("('%032d', %s)", i, past))
-		}
-		db.exec(`INSERT INTO latchkit (id, expires) VALUES ` + strings.Join(values, ", "))
+		db.insertExpired(rows)
 
 		sweep := func() (int64, error) { return db.dialect.Sweep(t.Context(), db.DB) }
 		var total int64
@@ -155,9 +159,35 @@ func TestSweep_SkipsLockedRows(t *testing.T) {
 		tx = db.begin()
 		must(t, sqllock.Fence(t.Context(), tx.in, lease))
 		db.wantSwept(10)
+		for _, rows := range []int{1, 3, 499, 1200} { // the optimizer's plan depends on the size
+			db.insertExpired(rows)
+			db.wantSwept(int64(rows))
+		}
 		must(t, tx.commit())
 		db.wantSwept(0)
 		db.wantRows("latchkit", 1)
+	})
+}
+
+func TestSweep_MySQLDeletesABatchInOneStatement(t *testing.T) {
+	t.Parallel()
+	db := newDatabase(t, "mariadb").withTables()
+	db.SetMaxOpenConns(1) // the counters below are those of a session
+	db.insertExpired(1200)
+	db.wantSwept(1200)
+
+	if deletes := db.queryInt(`SELECT CAST(SUM(variable_value) AS SIGNED) FROM information_schema.session_status
+		WHERE variable_name IN ('COM_DELETE', 'COM_DELETE_MULTI')`); deletes != 3 {
+		t.Errorf("%d DELETE statements for 3 batches", deletes)
+	}
+}
+
+func TestSweep_MissingTable(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, db *database) {
+		db.exec(`DROP TABLE latchkit`)
+		if _, err := db.dialect.Sweep(t.Context(), db.DB); err == nil || !strings.Contains(err.Error(), "Dialect.Schema") {
+			t.Errorf("got error %v, want one that names Dialect.Schema", err)
+		}
 	})
 }
 
@@ -168,8 +198,4 @@ func TestSweep_BadInput(t *testing.T) {
 	wantError(t, err, core.ErrInvalidOption)
 	_, err = sqllock.SQLite.Sweep(t.Context(), nil)
 	wantError(t, err, core.ErrInvalidOption)
-
-	if _, err := sqllock.SQLite.Sweep(t.Context(), db.DB); err == nil || !strings.Contains(err.Error(), "Dialect.Schema") {
-		t.Errorf("without the table: %v", err)
-	}
 }
