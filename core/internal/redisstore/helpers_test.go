@@ -46,8 +46,20 @@ func must(t testing.TB, err error) {
 
 func want(t testing.TB, err, target error) {
 	t.Helper()
+	if errors.Is(target, driver.ErrInconclusive) {
+		forbidOutage(t, err)
+	}
 	if !errors.Is(err, target) {
 		t.Errorf("got error %v, want %v", err, target)
+	}
+}
+
+// forbidOutage checks the error of a call to a healthy server. An outage fails even on a busy
+// machine, because it would let a fallback grant locks that other processes hold.
+func forbidOutage(t testing.TB, err error) {
+	t.Helper()
+	if driver.IsOutage(err) {
+		redistest.Strict(t).Errorf("outage reported for a healthy server: %v", err)
 	}
 }
 

@@ -169,6 +169,7 @@ func (s matrixServers) test(t testing.TB, c combination) {
 func testReplicaOnly(t testing.TB, store driver.Backend) {
 	eventually(t, "an error that names the setting", func() bool {
 		_, err := store.Acquire(t.Context(), hold(t.Name()))
+		forbidOutage(t, err)
 		if !errors.Is(err, driver.ErrInconclusive) {
 			t.Fatalf("got %v, want a failure that is no outage", err)
 		}
@@ -357,9 +358,7 @@ func (s healthyStore) retry(call func() error) (err error) {
 	s.t.Helper()
 	for range 10 {
 		err = call()
-		if driver.IsOutage(err) {
-			s.t.Fatalf("outage reported for a healthy server: %v", err)
-		}
+		forbidOutage(s.t, err)
 		if !errors.Is(err, driver.ErrInconclusive) {
 			break
 		}

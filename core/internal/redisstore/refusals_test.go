@@ -95,8 +95,10 @@ func TestRefusals_AreClassified(t *testing.T) {
 						}
 					}
 					// This server has never accepted a write, so READONLY may be a wrong address.
-					if isOutage := failure.want == driver.ErrUnavailable && failure.name != "READONLY"; driver.IsOutage(err) != isOutage {
-						t.Errorf("IsOutage(%v) is not %v", err, isOutage)
+					if wantsOutage := failure.want == driver.ErrUnavailable && failure.name != "READONLY"; !wantsOutage {
+						forbidOutage(t, err)
+					} else if !driver.IsOutage(err) {
+						t.Errorf("got %v, want an outage", err)
 					}
 
 					var reply redis.Error

@@ -38,7 +38,8 @@ func RetryIfStarved(t testing.TB, test func(t testing.TB)) {
 }
 
 // Strict returns the test around t, if t is an attempt of [RetryIfStarved], or else t. Use it for
-// failures that no delay can explain, such as two holders. Call its Error methods, not Fatal.
+// failures that no delay may cause, such as two holders or a false outage. Call its Error methods,
+// not Fatal.
 func Strict(t testing.TB) testing.TB {
 	if a, ok := t.(*attempt); ok {
 		return a.TB
