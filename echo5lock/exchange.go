@@ -61,7 +61,10 @@ func (x *exchange) Run() error {
 	// Sizes can be compared only if no outer middleware, such as Gzip, changes the body.
 	isDirect := x.outerWriter == http.ResponseWriter(x.response)
 	wroteUnseen := isDirect && x.response.Size-sizeBefore > x.rec.Forwarded()
-	committedUnseen := x.response.Committed && !wasCommitted && !x.rec.HasResponded()
+
+	// An earlier response, such as a body limiter's, is the outcome of a handler that adds nothing.
+	earlierCounts := x.err == nil && !web.IsTimeoutStatus(x.response.Status)
+	committedUnseen := x.response.Committed && !x.rec.HasResponded() && (!wasCommitted || earlierCounts)
 	if wroteUnseen || committedUnseen {
 		x.rec.MarkIncomplete()
 		x.rec.Commit(x.response.Status)

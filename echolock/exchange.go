@@ -31,18 +31,28 @@ func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 	x.rec = rec
 	x.c.SetRequest(r)
 	x.response.Writer = rec.Writer()
+
+	// If a body limiter has responded, echo passes on the handler's body but not its status.
+	if x.response.Committed && !web.IsTimeoutStatus(x.response.Status) {
+		rec.SetImplicitStatus(&x.response.Status)
+	}
 }
 
 func (x *exchange) Run() error {
 	x.err = x.next(x.c)
 
-	// c.JSON sets the status even after the response has begun, though it is no longer sent.
-	if !x.isRecycled() {
-		x.rec.NoteLateStatus(x.response.Status)
-		if x.err != nil && x.response.Committed {
-			x.rec.CommitIfWhole()
-		}
+	if x.isRecycled() || !x.response.Committed {
+		return x.err
 	}
+
+	if x.err == nil && !x.rec.HasResponded() && !web.IsTimeoutStatus(x.response.Status) {
+		x.rec.MarkIncomplete() // an outer middleware has responded, such as a body limiter
+		x.rec.Begin(x.response.Status)
+	}
+
+	// c.JSON sets the status even after the response has begun, though it is no longer sent.
+	x.rec.NoteLateStatus(x.response.Status)
+	x.rec.CommitIfWhole()
 	return x.err
 }
 

@@ -15,6 +15,9 @@ type exchange struct {
 	c      *gin.Context
 	outer  *http.Request
 	writer writer
+
+	wasAborted  bool // before the handlers, so none of them ran
+	wasBypassed bool // a response was sent without passing the Recorder
 }
 
 func (x *exchange) Route() string { return x.outer.Method + " " + x.c.FullPath() }
@@ -29,6 +32,7 @@ func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 func (x *exchange) Run() (err error) {
 	c, w, rec := x.c, &x.writer, x.writer.rec
 	errorsBefore := len(c.Errors)
+	x.wasAborted = c.IsAborted()
 
 	c.Next()
 
@@ -38,15 +42,20 @@ func (x *exchange) Run() (err error) {
 		for _, e := range c.Errors[min(errorsBefore, len(c.Errors)):] {
 			err = errors.Join(err, e.Err)
 		}
-		if rec.Size() > 0 && w.errorsAtBody >= len(c.Errors) {
-			rec.MarkErrorRendered()
+
+		if w.isBypassed() {
+			w.status = w.ResponseWriter.Status()
 		}
 
 		// Engine.HandleContext resets the writer, so its response bypasses the Recorder.
 		status = c.Writer.Status()
-		if c.Writer.Written() && !w.wasWritten && !rec.HasResponded() {
+		if x.wasBypassed = c.Writer.Written() && !w.wasWritten && !rec.HasResponded(); x.wasBypassed {
 			rec.MarkIncomplete()
 			rec.Commit(status)
+		}
+
+		if err != nil {
+			x.recordResponseDespiteError()
 		}
 	}
 
@@ -57,7 +66,26 @@ func (x *exchange) Run() (err error) {
 	return err
 }
 
+// recordResponseDespiteError records a response that the handlers' errors do not undo: one that came
+// after them, because they were then noted only for the log, or a success that needs no body.
+func (x *exchange) recordResponseDespiteError() {
+	w, rec := &x.writer, x.writer.rec
+	followsErrors := w.errorsAtResponse >= len(x.c.Errors)
+	needsNoBody := w.status == http.StatusNoContent || w.status == http.StatusSeeOther
+	isSuccess := w.statusIsSet && w.status/100 == 2
+
+	if needsNoBody || (isSuccess && followsErrors) {
+		rec.Commit(w.status)
+	}
+	if followsErrors && (isSuccess || rec.Size() > 0) {
+		rec.MarkErrorRendered()
+	}
+}
+
 func (x *exchange) Accepts(error) (accepted, ok bool) {
+	if x.wasAborted {
+		return false, true
+	}
 	if x.isSuccess == nil || x.isRecycled() {
 		return false, false
 	}
@@ -72,7 +100,12 @@ func (x *exchange) Detach() {
 		return
 	}
 	web.CopyBack(x.outer, x.c.Request)
-	x.c.Request, x.c.Writer = x.outer, x.writer.ResponseWriter
+	x.c.Request = x.outer
+
+	// After Engine.HandleContext gin's own writer stays in place, for an outer lock to find.
+	if !x.wasBypassed || x.c.Writer == gin.ResponseWriter(&x.writer) {
+		x.c.Writer = x.writer.ResponseWriter
+	}
 }
 
 func (x *exchange) isRecycled() bool {

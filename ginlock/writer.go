@@ -21,10 +21,10 @@ type writer struct {
 	c   *gin.Context
 	rec *web.Recorder
 
-	status       int
-	statusIsSet  bool // by a handler
-	wasWritten   bool // before the handlers ran
-	errorsAtBody int  // len(c.Errors) when the body began
+	status           int
+	statusIsSet      bool // by a handler
+	wasWritten       bool // before the handlers ran
+	errorsAtResponse int  // len(c.Errors) when the status was last set or the body began
 }
 
 func newWriter(c *gin.Context, rec *web.Recorder) writer {
@@ -37,9 +37,21 @@ func newWriter(c *gin.Context, rec *web.Recorder) writer {
 	return w
 }
 
-func (w *writer) Status() int { return w.status }
+// isBypassed reports whether the outer writer has a response that did not come through w, such as a
+// body limiter's or that of a route that Engine.HandleContext has run. A timeout's does not count.
+func (w *writer) isBypassed() bool {
+	isSilent := !w.statusIsSet && !w.rec.HasResponded()
+	return isSilent && w.ResponseWriter.Written() && !web.IsTimeoutStatus(w.ResponseWriter.Status())
+}
 
-func (w *writer) Written() bool { return w.wasWritten || w.rec.HasResponded() }
+func (w *writer) Status() int {
+	if w.isBypassed() {
+		return w.ResponseWriter.Status()
+	}
+	return w.status
+}
+
+func (w *writer) Written() bool { return w.wasWritten || w.rec.HasResponded() || w.isBypassed() }
 
 func (w *writer) Size() int {
 	if w.wasWritten || !w.rec.HasResponded() {
@@ -48,15 +60,20 @@ func (w *writer) Size() int {
 	return int(w.rec.Size())
 }
 
+func (w *writer) Header() http.Header { return w.rec.Header() }
+
 func (w *writer) WriteHeader(status int) {
+	w.rec.SendHeld()
 	w.rec.NoteLateStatus(status)
 	if status > 0 && !w.rec.HasResponded() {
-		w.status, w.statusIsSet = status, true
+		w.status, w.statusIsSet, w.errorsAtResponse = status, true, len(w.c.Errors)
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
 
 func (w *writer) WriteHeaderNow() {
+	w.rec.SendHeld()
+
 	// If the outer writer has already responded, this may be a timeout middleware that aborts the
 	// shared context. The handler can then still set its own status.
 	if !w.ResponseWriter.Written() {
@@ -77,7 +94,7 @@ func (w *writer) WriteString(s string) (int, error) {
 
 func (w *writer) beginBody() {
 	if w.rec.Size() == 0 {
-		w.errorsAtBody = len(w.c.Errors)
+		w.errorsAtResponse = len(w.c.Errors)
 	}
 }
 

@@ -90,20 +90,27 @@ func (a *Admission) Context() context.Context {
 // is followed only if it ends because an outer lock was lost.
 func (a *Admission) detach(clientDeadline time.Time) (confirm func() bool) {
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.outer))
-	a.ctx, a.cancel = ctx, func() { cancel(nil) }
+	a.ctx = ctx
 
 	// A context shows only its earliest deadline, so any before the client's is the server's.
+	stopDeadline := func() {}
 	deadline, ok := a.outer.Deadline()
 	if ok && (clientDeadline.IsZero() || deadline.Before(clientDeadline)) {
-		a.ctx, a.cancel = context.WithDeadline(ctx, deadline)
+		a.ctx, stopDeadline = context.WithDeadline(ctx, deadline)
 	}
 
 	var confirmed atomic.Bool
-	context.AfterFunc(a.outer, func() {
+	stopWatching := context.AfterFunc(a.outer, func() {
 		if cause := context.Cause(a.outer); !confirmed.Load() || isLoss(cause) {
 			cancel(cause)
 		}
 	})
+
+	a.cancel = func() {
+		stopWatching() // outer may outlive the request, and would keep the admission in memory
+		stopDeadline()
+		cancel(nil)
+	}
 
 	return func() bool {
 		// Set the flag first: if outer is still alive below, its AfterFunc is sure to see the flag.
@@ -113,7 +120,7 @@ func (a *Admission) detach(clientDeadline time.Time) (confirm func() bool) {
 }
 
 // acquire takes key as lease number i and puts the handler's context under it.
-func (a *Admission) acquire(i int, key, fingerprint string) error {
+func (a *Admission) acquire(i int, key, fingerprint string, mayWait bool) error {
 	// Enter has checked the bare key, but the operation may have added the client's path to it.
 	if err := checkKey(key); err != nil {
 		return err
@@ -132,6 +139,9 @@ func (a *Admission) acquire(i int, key, fingerprint string) error {
 	opts := slices.Clip(g.Acquire)
 	if fingerprint != "" {
 		opts = append(opts, core.WithFingerprint(fingerprint))
+	}
+	if !mayWait {
+		opts = append(opts, core.WithWait(0))
 	}
 
 	lease, err := locker.Acquire(a.ctx, key, opts...)

@@ -12,6 +12,8 @@ import (
 
 const defaultRetryAfter = time.Second
 
+var errOverBudget = &KeyError{Reason: Overloaded, Text: "too many large requests are waiting; send this one again later"}
+
 // Guard admits requests to a handler. Its fields are set before the first Enter; from then on it is
 // safe for concurrent use.
 type Guard struct {
@@ -45,6 +47,9 @@ type Request struct {
 	// ClientDeadline is when the client stops waiting, if the protocol has put that on the context.
 	// It ends the wait for the lock, but not a detached handler.
 	ClientDeadline time.Time
+	// OverBudget is set if there is no memory to keep the request while it waits. It then gets a key
+	// only if that is free, and is otherwise rejected as Overloaded.
+	OverBudget bool
 }
 
 // Enter takes the locks for r. It returns either a Rejection or an Admission, which the caller must
@@ -65,9 +70,9 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 		confirm = a.detach(r.ClientDeadline)
 	}
 
-	err := a.acquire(0, first, r.Fingerprint)
+	err := a.acquire(0, first, r.Fingerprint, !r.OverBudget)
 	if err == nil && second != "" {
-		err = a.acquire(1, second, "")
+		err = a.acquire(1, second, "", !r.OverBudget)
 	}
 	if err != nil {
 		waitEnded := a.ctx.Err() != nil && errors.Is(err, a.ctx.Err())
@@ -140,6 +145,9 @@ func (g *Guard) reject(ctx context.Context, r Request, err error) *Rejection {
 	rejection := classify(ctx, err)
 	if g.Replay > 0 {
 		rejection.compareFingerprint(r.Fingerprint)
+	}
+	if r.OverBudget && rejection.Reason == Busy {
+		rejection = &Rejection{Reason: Overloaded, Err: errOverBudget}
 	}
 	return g.finish(ctx, rejection)
 }

@@ -69,6 +69,14 @@ func startFiber(around func(fiber.Handler) fiber.Handler, middlewares ...any) fu
 			}
 			return c.Next()
 		})
+		app.Use(func(c fiber.Ctx) error {
+			observer := s.trial(c.Path()).observer
+			err := c.Next()
+			if observer != nil {
+				observer.seeFiberResponse(c.Response(), err)
+			}
+			return err
+		})
 		for _, middleware := range middlewares {
 			app.Use(middleware)
 		}

@@ -106,6 +106,10 @@ func (s *service) serve(t *testing.T, handler http.Handler) string {
 		} else {
 			close(trial.retryArrived)
 		}
+		if trial.observer != nil {
+			defer close(trial.observer.finished)
+			w = &observedWriter{ResponseWriter: w, observer: trial.observer}
+		}
 		handler.ServeHTTP(w, r)
 	}))
 }
@@ -117,6 +121,8 @@ type trial struct {
 	mode  mode
 	style style
 	pause func(ctx context.Context) // called in the first run, before the handler responds
+
+	observer *observer // nil unless the trial is sent once, to see what an outer middleware gets
 
 	runs         atomic.Int32
 	disconnected chan struct{} // closed when the first attempt's connection context has ended

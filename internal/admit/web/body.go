@@ -90,7 +90,8 @@ func GiveBody(r *http.Request, data []byte) {
 		r.Body = http.NoBody
 	}
 	slot := bodySlot(r)
-	*slot = &bufferedBody{Closer: *slot, data: data, unread: data, reservation: scopeOf(r).reservation}
+	previous := given(r)
+	*slot = &bufferedBody{Closer: *slot, data: data, unread: data, isCounted: previous != nil && previous.isCounted}
 }
 
 // given returns the buffered body of r, or nil if the body has not been buffered.
@@ -104,10 +105,7 @@ type bufferedBody struct {
 	io.Closer
 	data, unread []byte
 	isIncomplete bool // an outer middleware had consumed all or part of the body
-
-	// reservation is released when the handler has read the body. Until then the request may still
-	// be waiting, also for a lock further in.
-	reservation *reservation
+	isCounted    bool // against the budget, because the lock has buffered it and not the framework
 }
 
 func (b *bufferedBody) Read(p []byte) (int, error) {
@@ -116,19 +114,15 @@ func (b *bufferedBody) Read(p []byte) (int, error) {
 	}
 
 	n := copy(p, b.unread)
-	if b.unread = b.unread[n:]; len(b.unread) == 0 {
-		b.reservation.releaseAfterRead()
-	}
+	b.unread = b.unread[n:]
 	return n, nil
 }
 
-// bodyScope replaces r.Body while a middleware reads the key. It carries the middleware's settings
+// bodyScope replaces r.Body while a middleware reads the key. It carries the middleware's size limit
 // to the key functions, which get only the request.
 type bodyScope struct {
 	io.ReadCloser
-	limit       int64
-	writer      http.ResponseWriter // for read deadlines; nil outside a middleware
-	reservation *reservation
+	limit int64
 }
 
 // defaultScope applies when a program calls a key function itself.
@@ -155,28 +149,20 @@ func (scope *bodyScope) buffer(r *http.Request) error {
 	if r.ContentLength > scope.limit {
 		return admit.TooLargeBody(scope.limit, nil)
 	}
-	if !scope.reservation.hasRoom(r.ContentLength, bodyBudget.used.Load()) {
-		return errOverBudget
-	}
 
 	slot := bodySlot(r)
-	original, source := *slot, *slot
-	if scope.writer != nil {
-		var done func()
-		source, done = limitReadRate(scope.writer, r)
-		defer done()
-	}
-
+	original := *slot
 	wasAtEOF := r.ContentLength < 0 && hasReportedEOF(original)
-	data, err := scope.readAll(source, r.ContentLength)
+	data, err := scope.readAll(original, r.ContentLength)
 
 	var keyErr *admit.KeyError
 	switch {
 	case err == nil:
 		GiveBody(r, data)
+		given(r).isCounted = true
 		given(r).isIncomplete = wasAtEOF || isRemainder(original, data, r.ContentLength)
 		return nil
-	case errors.As(err, &keyErr): // One of the limits here. The rest is still unread.
+	case errors.As(err, &keyErr): // The size limit here. The rest is still unread.
 		*slot = resumedBody{io.MultiReader(bytes.NewReader(data), original), original}
 		return err
 	default:
@@ -185,14 +171,11 @@ func (scope *bodyScope) buffer(r *http.Request) error {
 	}
 }
 
-// readAll reads source to its end, within the size limit and the budget.
+// readAll reads source to its end, within the size limit.
 func (scope *bodyScope) readAll(source io.Reader, announced int64) (data []byte, err error) {
 	for {
 		if len(data) == cap(data) {
 			size := nextBufferSize(int64(len(data)), announced, scope.limit)
-			if !scope.reservation.grow(size - 1) { // The last byte only serves to detect the end.
-				return data, errOverBudget
-			}
 			data = append(make([]byte, 0, size), data...)
 		}
 

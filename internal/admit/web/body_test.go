@@ -96,9 +96,9 @@ var constantKey = keyReader(func() (string, error) { return "k", nil })
 
 // read runs readRequest and releases its reservation when the test ends.
 func read(tb testing.TB, s Settings, r *http.Request, x RequestReader) (admit.Request, error) {
-	request, release, err := s.readRequest(httptest.NewRecorder(), r, x)
-	tb.Cleanup(release)
-	return request, err
+	res := new(reservation)
+	tb.Cleanup(res.release)
+	return s.readRequest(r, x, res)
 }
 
 func withMaxBody(n int64) Settings { return Settings{ReadSettings: ReadSettings{MaxBody: n}} }
@@ -130,7 +130,7 @@ func TestPrefetch(t *testing.T) {
 		"shorter than announced": {strings.NewReader("ab"), 3, nil, true, "ab", nil},
 		"large":                  {strings.NewReader(large), int64(len(large)), nil, false, large, nil},
 		"of unknown length":      {strings.NewReader("abc"), -1, nil, false, "abc", nil},
-		"over HTTP/2":            {strings.NewReader("abc"), 3, func(r *http.Request) { r.ProtoMajor = 2 }, false, "abc", nil},
+		"over HTTP/2":            {strings.NewReader("abc"), 3, func(r *http.Request) { r.ProtoMajor = 2 }, true, "abc", nil},
 		"with Expect":            {strings.NewReader("abc"), 3, func(r *http.Request) { r.Header.Set("Expect", "100-continue") }, false, "abc", nil},
 	} {
 		body := &countingBody{Reader: c.body}

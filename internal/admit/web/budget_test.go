@@ -8,8 +8,6 @@ import (
 	"net/http/httptest"
 	"testing"
 	"time"
-
-	"github.com/latchkit/latchkit/internal/admit"
 )
 
 var upload = make([]byte, 1<<20)
@@ -54,60 +52,54 @@ func TestBudget_ThousandWaiters(t *testing.T) {
 		t.Errorf("%d bytes were prefetched", buffered)
 	}
 
-	// Bodies that a fingerprint needs get the rest. The others are rejected unread.
-	var rejected int
-	for range 1000 {
-		r, body := uploadRequest(1 << 20)
-		if _, err := read(t, withReplay(), r, constantKey); reasonOf(err) == admit.Overloaded {
-			rejected++
+	// Bodies that a fingerprint needs get the rest. The others must not wait.
+	var waiting int
+	for range 40 {
+		if r, _ := uploadRequest(1 << 20); mayWait(t, withReplay(), r) {
+			waiting++
 		}
-		buffered += body.n
 	}
-	if buffered != DefaultBodyBudget || rejected != 1000-32 {
-		t.Errorf("%d bytes are buffered, and %d requests were rejected", buffered, rejected)
+	if waiting != 32 {
+		t.Errorf("%d more requests may wait, want 32", waiting)
 	}
 
-	small, _ := uploadRequest(smallBody)
-	if _, err := read(t, withReplay(), small, constantKey); err != nil {
-		t.Errorf("a small request: %v", err)
+	for _, length := range []int64{smallBody, -1} {
+		small, _ := uploadRequest(smallBody)
+		if small.ContentLength = length; !mayWait(t, withReplay(), small) {
+			t.Errorf("a small request with the length %d may not wait", length)
+		}
 	}
 }
 
-func TestBudget_HeldUntilTheHandlerReads(t *testing.T) {
+func mayWait(t *testing.T, s Settings, r *http.Request) bool {
+	t.Helper()
+	request, err := read(t, s, r, constantKey)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return !request.OverBudget
+}
+
+func TestBudget_WhichBodiesCount(t *testing.T) {
 	setBudget(t, 1)
 
-	// A body that is larger than the budget is served if it is the only one. An inner lock neither
-	// counts it again nor releases it.
 	first, _ := uploadRequest(1 << 20)
-	for range 2 {
-		if _, err := read(t, withReplay(), first, constantKey); err != nil {
-			t.Fatal(err)
-		}
+	if !mayWait(t, withReplay(), first) {
+		t.Error("a body that is larger than the budget may not wait, although it is the only one")
 	}
+
 	chunked, _ := uploadRequest(1 << 20)
-	chunked.ContentLength = -1
-	if _, err := read(t, withReplay(), chunked, constantKey); reasonOf(err) != admit.Overloaded {
-		t.Errorf("while the first waits: %v", err)
+	if chunked.ContentLength = -1; mayWait(t, withReplay(), chunked) {
+		t.Error("a body of unknown length is not counted")
+	}
+	if mayWait(t, Defaults(), chunked) {
+		t.Error("a body that an outer lock has buffered is not counted")
 	}
 
-	if n, err := io.Copy(io.Discard, first.Body); n != 1<<20 || err != nil {
-		t.Fatal(n, err)
+	cached, _ := uploadRequest(1 << 20)
+	if GiveBody(cached, upload); !mayWait(t, withReplay(), cached) {
+		t.Error("a body that the framework has buffered is counted")
 	}
-	next, _ := uploadRequest(1 << 20)
-	if _, err := read(t, withReplay(), next, constantKey); err != nil {
-		t.Errorf("after the first was read: %v", err)
-	}
-}
-
-func TestBudget_ReleasedWhenAKeyFunctionPanics(t *testing.T) {
-	setBudget(t, DefaultBodyBudget)
-	r, _ := uploadRequest(1 << 20)
-	wantPanic(t, "readRequest", func() {
-		_, _ = read(t, Defaults(), r, keyReader(func() (string, error) {
-			_, err := Body(r)
-			panic(err)
-		}))
-	})
 }
 
 func TestBudget_HeldWhenAKeyFunctionReads(t *testing.T) {
@@ -125,16 +117,22 @@ func TestBudget_HeldWhenAKeyFunctionReads(t *testing.T) {
 	}
 }
 
-func TestBudget_SmallChunkedBodyIsNotCounted(t *testing.T) {
-	setBudget(t, 1)
-	large, _ := uploadRequest(1 << 20)
-	small, _ := uploadRequest(smallBody)
-	small.ContentLength = -1
-	for _, r := range []*http.Request{large, small} {
-		if _, err := read(t, withReplay(), r, constantKey); err != nil {
-			t.Errorf("length %d: %v", r.ContentLength, err)
-		}
-	}
+type panickingReader struct{}
+
+func (panickingReader) Read([]byte) (int, error) { panic("test panic") }
+
+// keyOnlyExchange is an Exchange for a request that never reaches its handler.
+type keyOnlyExchange struct{ Exchange }
+
+func (keyOnlyExchange) Key() (string, error) { return "k", nil }
+
+func TestBudget_ReleasedAfterAPanic(t *testing.T) {
+	setBudget(t, DefaultBodyBudget)
+	r, body := uploadRequest(1 << 20)
+	body.Reader = panickingReader{}
+
+	s := Defaults()
+	wantPanic(t, "Serve", func() { _ = s.Serve(httptest.NewRecorder(), r, keyOnlyExchange{}) })
 }
 
 func TestBody_LargestAnnouncedLength(t *testing.T) {

@@ -118,7 +118,7 @@ func (rec *Recorder) encode(err error) []byte {
 	}
 
 	rec.Begin(http.StatusOK)
-	if c.tooLarge || !rec.isWhole(err) || hasTrailers(rec.Header()) {
+	if c.tooLarge || !rec.isWhole(err) || hasTrailers(rec.ResponseWriter.Header()) {
 		return nil
 	}
 
@@ -139,12 +139,12 @@ func (rec *Recorder) isWhole(err error) bool {
 		return true
 	case rec.length != unknownLength:
 		return rec.size == rec.length
+	case rec.status == http.StatusSeeOther:
+		return true // its header says all
 	case err != nil && !c.errorRendered:
 		return c.isJSONDocument()
 	case c.ctx.Err() == nil:
 		return true
-	case rec.status == http.StatusSeeOther:
-		return true // its header says all
 	}
 
 	// The context has ended, and a handler may stop in silence because of that. It has not if it

@@ -33,8 +33,9 @@ func BenchmarkBodyKeys(b *testing.B) {
 				for b.Loop() {
 					r := httptest.NewRequest(http.MethodPost, "/?order=42", strings.NewReader(body))
 					r.Header.Set("Content-Type", c.contentType)
-					_, release, err := s.readRequest(nil, r, keyReader(func() (string, error) { return c.key(r) }))
-					release()
+					var res reservation
+					_, err := s.readRequest(r, keyReader(func() (string, error) { return c.key(r) }), &res)
+					res.release()
 					if err != nil {
 						b.Fatal(err)
 					}

@@ -32,40 +32,35 @@ type bodyLimitDetector interface {
 	IsBodyLimitError(err error) bool
 }
 
-// readRequest reads the key and the fingerprint of r. The caller must call release when the request
-// is over, also after an error. It returns a body that the handler has not read to the budget.
-func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader) (request admit.Request, release func(), err error) {
+// readRequest reads the key and the fingerprint of r, and reserves the body's share of the budget in
+// res. The caller must release res when the request has finished waiting, also after an error.
+func (s *Settings) readRequest(r *http.Request, x RequestReader, res *reservation) (admit.Request, error) {
 	if r.Body == nil || r.Body == http.NoBody {
-		request, err = s.identify(r, x, func() {})
-		return request, func() {}, err
+		return s.identify(r, x, func() {})
 	}
 
 	// A user's function may replace or wrap r.Body, so the scope is renewed after each has run.
-	res := new(reservation)
-	res.isReadingKey.Store(true)
 	enterScope := func() {
-		if r.Body != nil && scopeOf(r).reservation != res {
-			r.Body = &bodyScope{ReadCloser: r.Body, limit: s.MaxBody, writer: w, reservation: res}
+		if r.Body != nil {
+			r.Body = &bodyScope{ReadCloser: *bodySlot(r), limit: s.MaxBody}
 		}
 	}
-	hasPanicked := true
-	defer func() {
-		r.Body = *bodySlot(r)
-		res.isReadingKey.Store(false)
-		if hasPanicked { // The caller never gets release.
-			res.release()
-		}
-	}()
+	defer func() { r.Body = *bodySlot(r) }()
 
-	request, err = s.identify(r, x, enterScope)
-	staysUnread := r.Body == nil || s.Replay > 0 && s.Fingerprint == NoFingerprint
-	if err == nil && request.Key != "" && !staysUnread {
+	request, err := s.identify(r, x, enterScope)
+	if err != nil || request.Key == "" || r.Body == nil {
+		return request, recognizeBodyLimit(x, err)
+	}
+
+	staysUnread := s.Replay > 0 && s.Fingerprint == NoFingerprint
+	switch body := given(r); {
+	case body != nil && body.isCounted:
+		request.OverBudget = !res.reserve(int64(len(body.data)), bodyBudgetLimit())
+	case body == nil && !staysUnread:
 		enterScope()
-		err = scopeOf(r).prefetch(r)
+		err = scopeOf(r).prefetch(r, res)
 	}
-
-	hasPanicked = false
-	return request, res.release, recognizeBodyLimit(x, err)
+	return request, err
 }
 
 // identify reads the key and the fingerprint, and calls beforeEach before either.

@@ -2,10 +2,10 @@ package web
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"io"
-	"math"
 	"net"
 	"net/http"
 	"strconv"
@@ -13,13 +13,19 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-const unknownLength = -1
+const (
+	unknownLength = -1
+
+	// maxHeldWrite is the size of the largest write that is held back, which takes a copy.
+	maxHeldWrite = 64 << 10
+)
 
 // Recorder records what a handler writes and passes it on to the client. It records the handler's
 // calls, not what the outer writer makes of them: that writer may have timed out or lost its client.
 //
 // Under a lock it delays one thing. A client that has a whole response may send its next request at
-// once, so the end of a response of known length is held back until the lock is released.
+// once, so the write that completes a response of known length is held back until the lock is
+// released. It is sent earlier if the handler flushes or does anything else that it must precede.
 type Recorder struct {
 	http.ResponseWriter
 	writer  http.ResponseWriter // see Writer
@@ -34,16 +40,9 @@ type Recorder struct {
 	hijacked       bool
 
 	isHead   bool
-	detached bool       // the handler is not told that its client has left
-	holding  bool       // the lock is held, so the end of the response has to wait
-	tail     heldOutput // what is waiting
-}
-
-// heldOutput is the end of a response: its last byte, a flush, or both.
-type heldOutput struct {
-	last    [1]byte
-	hasLast bool
-	flush   bool
+	detached bool   // the handler is not told that its client has left
+	holding  bool   // the lock is held, so the end of the response has to wait
+	held     []byte // the write that is waiting, or nil
 }
 
 // newRecorder returns the Recorder for a handler that runs under ctx. The caller must call finish.
@@ -108,9 +107,10 @@ func (rec *Recorder) reply() admit.Reply {
 }
 
 // CommitIfWhole records that the status has been sent, if it is a success that needs no body. The
-// client then sees a success even if an error follows.
+// client then sees a success even if an error follows. A bare 200 may be a stream that has failed.
 func (rec *Recorder) CommitIfWhole() {
-	if rec.status == http.StatusNoContent || rec.status == http.StatusSeeOther {
+	switch rec.status {
+	case http.StatusCreated, http.StatusAccepted, http.StatusNoContent, http.StatusSeeOther:
 		rec.Commit(rec.status)
 	}
 }
@@ -125,9 +125,6 @@ func (rec *Recorder) forbidsBody() bool {
 	return rec.status == http.StatusNoContent || rec.status == http.StatusNotModified
 }
 
-// endsWithHeader reports whether the client has the whole response once it has the header.
-func (rec *Recorder) endsWithHeader() bool { return rec.isHead || rec.forbidsBody() || rec.length == 0 }
-
 // Begin records the status and the header, without sending them. It ignores informational statuses
 // and all but the first final one.
 func (rec *Recorder) Begin(status int) {
@@ -136,7 +133,7 @@ func (rec *Recorder) Begin(status int) {
 		return
 	}
 
-	header := rec.Header()
+	header := rec.ResponseWriter.Header()
 	rec.status, rec.length = status, declaredLength(header)
 	if rec.capture != nil {
 		rec.capture.begin(header)
@@ -159,8 +156,17 @@ func declaredLength(header http.Header) int64 {
 	return unknownLength
 }
 
+// Header implements [http.ResponseWriter].
+func (rec *Recorder) Header() http.Header {
+	if rec.forwarded == 0 {
+		rec.SendHeld() // a change that comes after a write must not be sent
+	}
+	return rec.ResponseWriter.Header()
+}
+
 // WriteHeader implements [http.ResponseWriter].
 func (rec *Recorder) WriteHeader(status int) {
+	rec.SendHeld()
 	rec.NoteLateStatus(status)
 	rec.Begin(status)
 	rec.ResponseWriter.WriteHeader(status)
@@ -177,41 +183,41 @@ func (rec *Recorder) NoteLateStatus(status int) {
 // Write implements [http.ResponseWriter].
 func (rec *Recorder) Write(b []byte) (int, error) {
 	rec.beginImplicitly()
-	rec.sendLastByte() // the handler is writing more than it declared
+	rec.SendHeld() // the handler is writing more than it declared
 
 	rec.size += int64(len(b))
 	if rec.capture != nil && !rec.forbidsBody() {
 		rec.capture.write(b)
 	}
 
-	now := b
-	if rec.mayHoldLastByte() && len(b) > 0 && rec.size == rec.length {
-		// The rest is written even if it is empty, so that the outer writer commits its status.
-		now = b[:len(b)-1]
-		rec.tail.last[0], rec.tail.hasLast = b[len(now)], true
+	if rec.shouldHold(len(b), rec.size) {
+		rec.held = bytes.Clone(b)
+		return len(b), nil
 	}
 
-	n, err := rec.ResponseWriter.Write(now)
-	rec.forwarded += int64(n)
-
+	n, err := rec.forward(b)
 	isHandlersFault := errors.Is(err, http.ErrBodyNotAllowed) || errors.Is(err, http.ErrContentLength)
 	if rec.detached && !isHandlersFault {
 		return len(b), nil
 	}
-	if err == nil && n >= len(now) { // echo v4's Gzip also counts what it had buffered
-		return len(b), nil
-	}
-	return min(n, len(now)), err
+	return min(n, len(b)), err // echo v4's Gzip also counts what it had buffered
 }
 
-func (rec *Recorder) mayHoldLastByte() bool {
-	return rec.holding && rec.length > 0 && !rec.endsWithHeader()
+// shouldHold reports whether to hold back a write of n bytes that brings the body to size.
+func (rec *Recorder) shouldHold(n int, size int64) bool {
+	return rec.holding && size == rec.length && n > 0 && n <= maxHeldWrite && !rec.forbidsBody()
+}
+
+func (rec *Recorder) forward(b []byte) (int, error) {
+	n, err := rec.ResponseWriter.Write(b)
+	rec.forwarded += int64(n)
+	return n, err
 }
 
 // WriteString implements [io.StringWriter], without a copy where the outer writer needs none.
 func (rec *Recorder) WriteString(s string) (int, error) {
 	rec.beginImplicitly()
-	if rec.detached || rec.mayHoldLastByte() {
+	if rec.detached || rec.held != nil || rec.shouldHold(len(s), rec.size+int64(len(s))) {
 		return rec.Write([]byte(s))
 	}
 
@@ -221,51 +227,23 @@ func (rec *Recorder) WriteString(s string) (int, error) {
 	return n, err
 }
 
-// ReadFrom implements [io.ReaderFrom], so that the server can still use sendfile.
+// ReadFrom implements [io.ReaderFrom], so that the server can still use sendfile for a large body.
 func (rec *Recorder) ReadFrom(source io.Reader) (int64, error) {
+	length := declaredLength(rec.ResponseWriter.Header())
+	endsSoon := rec.holding && length != unknownLength && length-rec.size <= maxHeldWrite
+
 	w, ok := rec.ResponseWriter.(io.ReaderFrom)
-	if !ok || rec.detached {
+	if !ok || rec.detached || endsSoon {
 		return io.Copy(struct{ io.Writer }{rec}, source)
 	}
 
-	// Like net/http, choose the implicit status only once the source has produced something.
-	var head int64
-	if rec.status == 0 {
-		var err error
-		if head, err = io.Copy(struct{ io.Writer }{rec}, io.LimitReader(source, 1)); err != nil || head == 0 {
-			return head, err
-		}
+	rec.SendHeld()
+	n, err := w.ReadFrom(source)
+	if n > 0 { // like net/http, choose the implicit status only once the source has produced something
+		rec.beginImplicitly()
 	}
-
-	n, err := rec.readRest(w, source)
-	return head + n, err
-}
-
-// readRest copies source to w, the outer writer, after the response has begun.
-func (rec *Recorder) readRest(w io.ReaderFrom, source io.Reader) (int64, error) {
-	if rec.tail.hasLast || rec.mayHoldLastByte() && rec.size >= rec.length {
-		return io.Copy(struct{ io.Writer }{rec}, source) // the declared length is reached
-	}
-	if !rec.mayHoldLastByte() {
-		n, err := w.ReadFrom(source)
-		rec.size, rec.forwarded = rec.size+n, rec.forwarded+n
-		return n, err
-	}
-
-	// All but the last byte take the fast path. sendfile looks through only one LimitedReader.
-	rest, ok := source.(*io.LimitedReader)
-	if !ok {
-		rest = &io.LimitedReader{R: source, N: math.MaxInt64}
-	}
-	n, err := w.ReadFrom(&io.LimitedReader{R: rest.R, N: min(rest.N, rec.length-rec.size-1)})
 	rec.size, rec.forwarded = rec.size+n, rec.forwarded+n
-	rest.N -= n
-	if err != nil {
-		return n, err
-	}
-
-	last, err := io.Copy(struct{ io.Writer }{rec}, rest)
-	return n + last, err
+	return n, err
 }
 
 // FlushError flushes the response. [http.ResponseController] prefers it to Flush.
@@ -280,12 +258,7 @@ func (rec *Recorder) FlushError() error {
 		rec.capture.flush()
 	}
 
-	if rec.holding && rec.endsWithHeader() {
-		rec.tail.flush = true
-		return nil
-	}
-	rec.tail.flush = rec.tail.hasLast
-
+	rec.SendHeld()
 	err := http.NewResponseController(rec.ResponseWriter).Flush()
 	if rec.detached && !errors.Is(err, http.ErrNotSupported) {
 		return nil
@@ -306,17 +279,14 @@ func (rec *Recorder) hijack() (net.Conn, *bufio.ReadWriter, error) {
 // finish sends what was held back. From then on rec holds nothing back.
 func (rec *Recorder) finish() {
 	rec.holding = false
-	rec.sendLastByte()
-	if rec.tail.flush {
-		rec.tail.flush = false
-		_ = http.NewResponseController(rec.ResponseWriter).Flush() // the client may have left
-	}
+	rec.SendHeld()
 }
 
-func (rec *Recorder) sendLastByte() {
-	if rec.tail.hasLast {
-		rec.tail.hasLast = false
-		n, _ := rec.ResponseWriter.Write(rec.tail.last[:]) // the client may have left
-		rec.forwarded += int64(n)
+// SendHeld sends the write that was held back, if there is one. An adapter calls it before it passes
+// a call to the outer writer itself.
+func (rec *Recorder) SendHeld() {
+	if held := rec.held; held != nil {
+		rec.held = nil
+		_, _ = rec.forward(held) // the client may have left
 	}
 }

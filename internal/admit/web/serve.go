@@ -69,8 +69,10 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 		route = x.Route()
 	}
 
-	request, releaseBody, err := s.readRequest(w, r, x)
-	defer releaseBody()
+	var res reservation
+	defer res.release()
+
+	request, err := s.readRequest(r, x, &res)
 	if err == nil && request.Key != "" {
 		request.Operation, err = s.operation(r, route)
 	}
@@ -79,6 +81,7 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 	}
 
 	admission, rejection := s.Enter(r.Context(), request)
+	res.release() // only a request that waits counts against the budget
 	if rejection != nil {
 		return rejection
 	}
@@ -155,3 +158,9 @@ func conclude(admission *admit.Admission, rec *Recorder, x Exchange, err error) 
 func isSuccessStatus(status int) bool { return is2xx(status) || status == http.StatusSeeOther }
 
 func is2xx(status int) bool { return status/100 == 2 }
+
+// IsTimeoutStatus reports whether a response that an outer middleware has sent on its own may be that
+// of a timeout, which says nothing about the handler.
+func IsTimeoutStatus(status int) bool {
+	return status == http.StatusRequestTimeout || status >= http.StatusInternalServerError
+}

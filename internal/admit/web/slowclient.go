@@ -16,8 +16,8 @@ const (
 	minBytesPerSecond = 240
 )
 
-// limitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock or
-// memory by sending slowly. The caller must call done before it returns to the server.
+// limitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock
+// by sending slowly. The caller must call done before it returns to the server.
 //
 // The body is returned as it is if it is already buffered, or if the server has a ReadTimeout. A
 // negative ReadTimeout turns the limit off.

@@ -62,6 +62,9 @@ var httpCases = []struct {
 	{"replay: a mismatch is never stored", mismatchIsNeverStored},
 	{"replay: the handler sees its submission", handlerSeesSubmission},
 	{"replay: an error after the response", errorAfterResponse},
+	{"a flush is obeyed", flushIsObeyed},
+	{"the body budget is for requests that wait", budgetIsForWaiters},
+	{"waiters do not stall their connection", waitersShareAConnection},
 	{"server-sent events", serverSentEvents},
 	{"websocket", upgrade},
 }

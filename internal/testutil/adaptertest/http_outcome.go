@@ -53,7 +53,7 @@ func responseEndsAfterRelease(t *testing.T, h HTTP, proto string) {
 			Handler: func(w http.ResponseWriter, _ *http.Request) error {
 				w.Header().Set("Content-Length", strconv.Itoa(len(c.want)))
 				c.respond(w)
-				return http.NewResponseController(w).Flush()
+				return nil
 			}})
 
 		got := service.do(t.Context(), http.MethodPost, "/o/1", nil, nil)

@@ -21,6 +21,7 @@ import (
 func RunSlow(t *testing.T, h HTTP) {
 	t.Run("silent", func(t *testing.T) { silentClient(t, h) })
 	t.Run("slow", func(t *testing.T) { slowClient(t, h) })
+	t.Run("pause before the lock", func(t *testing.T) { pauseBeforeTheLock(t, h) })
 	t.Run("silent after much", func(t *testing.T) { silentAfterLargeBody(t, h) })
 	t.Run("not reading", func(t *testing.T) { clientDoesNotRead(t, h) })
 }
@@ -82,7 +83,8 @@ func silentClient(t *testing.T, h HTTP) {
 		"large":                             {10 << 20, "", false, 0, readAll},
 		"Expect":                            {10, "100-continue", false, 0, readAll},
 		"the handler closes the body":       {-1, "", false, 0, closing},
-		"HTTP/2":                            {10, "", true, 0, readAll},
+		"HTTP/2":                            {10 << 20, "", true, 0, readAll},
+		"HTTP/2, prefetched":                {10, "", true, 0, readAll},
 		"HTTP/2, one value is read":         {-1, "", true, 0, longResponse},
 		"a limit of the server":             {-1, "", false, 5 * time.Second, readAll},
 		"the same, and one value is read":   {-1, "", false, 5 * time.Second, longResponse},
@@ -169,6 +171,38 @@ func slowClient(t *testing.T, h HTTP) {
 	}
 }
 
+// While a body is buffered no lock is held, so only the server's own limit applies.
+func pauseBeforeTheLock(t *testing.T, h HTTP) {
+	for _, path := range []string{"/o/42", "/replay/42"} {
+		for _, http2 := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				client := serveInMemory(t, h, &http.Server{}, http2, func(w http.ResponseWriter, r *http.Request) {
+					_, _ = io.Copy(w, r.Body)
+				})
+				body, send := io.Pipe()
+				time.AfterFunc(7*time.Second, func() {
+					_, _ = io.WriteString(send, "{}")
+					_ = send.Close()
+				})
+				r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://shop"+path, body)
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.ContentLength = 2
+
+				res, err := client.Do(r)
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer func() { _ = res.Body.Close() }()
+				if got, _ := io.ReadAll(res.Body); string(got) != "{}" {
+					t.Errorf("%s, HTTP/2 %v: %d %s", path, http2, res.StatusCode, got)
+				}
+			})
+		}
+	}
+}
+
 // A large body does not buy a long silence, and a middleware's own read deadline of 2s applies.
 func silentAfterLargeBody(t *testing.T, h HTTP) {
 	for path, limit := range map[string]time.Duration{"/o/42": 30 * time.Second, "/o/42?limit": 2 * time.Second} {
@@ -210,9 +244,12 @@ func postOrder(t *testing.T, client *http.Client) int {
 func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handler http.HandlerFunc) *http.Client {
 	t.Helper()
 	server.Protocols = onlyProtocol(http2)
-	server.Handler = outerBodyReader(h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:order", Key: byParam("order"),
+	route := Route{Method: http.MethodPost, Path: "/o/:order", Key: byParam("order"),
 		Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}},
-		Handler: func(w http.ResponseWriter, r *http.Request) error { handler(w, r); return nil }}))
+		Handler: func(w http.ResponseWriter, r *http.Request) error { handler(w, r); return nil }}
+	replayed := route
+	replayed.Path, replayed.Options.Replay = "/replay/:order", keep
+	server.Handler = outerBodyReader(h.Mount(t, route, replayed))
 	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	go func() { _ = server.Serve(listener) }()
 	transport := &http.Transport{Protocols: server.Protocols, ExpectContinueTimeout: time.Hour,
