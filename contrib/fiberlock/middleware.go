@@ -79,6 +79,10 @@ func (m *middleware) handle(c fiber.Ctx) error {
 func (x *exchange) refuse(rejection *admit.Rejection) error {
 	c, w := x.c, &responseWriter{c: x.c}
 	c.Response().ResetBody() // a handler whose lease was lost may have begun one
+	if c.Request().IsBodyStream() && c.HasBody() {
+		c.Response().SetConnectionClose() // fasthttp would take the unread body for the next request
+	}
+
 	if web.Replay(w, x.request.Request, rejection) {
 		return nil
 	}
