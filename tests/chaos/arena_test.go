@@ -169,9 +169,11 @@ type worker struct {
 
 func (a *arena) startWorkers(n int) {
 	a.Helper()
+	asyncParity := a.rng.IntN(2) // every other worker releases asynchronously
 	for i := range n {
 		o := a.workerConfig
 		o.Process, o.Seed = fmt.Sprint("worker ", i+1), a.rng.Uint64()
+		o.AsyncRelease = i%2 == asyncParity
 		w := &worker{workerConfig: o, done: make(chan struct{})}
 		if err := w.start(); err != nil {
 			a.Fatal(err)

@@ -23,12 +23,13 @@ const workerEnv = "LATCHKIT_CHAOS_WORKER"
 // workerConfig is the first line of a worker's standard input. The worker runs until that input
 // closes, and reports its holds on standard output.
 type workerConfig struct {
-	Process string
-	Backend string // redis, sentinel, cluster, redlock
-	Addrs   []string
-	TTL     time.Duration
-	Seed    uint64
-	Tasks   [][]task // of each goroutine, which picks among them
+	Process      string
+	Backend      string // redis, sentinel, cluster, redlock
+	Addrs        []string
+	TTL          time.Duration
+	Seed         uint64
+	AsyncRelease bool
+	Tasks        [][]task // of each goroutine, which picks among them
 }
 
 // task is a way to use a lock. Most holds last up to Hold. Unless Brief is set, some last much longer.
@@ -51,7 +52,11 @@ func work(in io.Reader, out io.Writer) error {
 	}
 	backend, closeClients := o.open()
 	defer closeClients()
-	locks, err := core.New(backend, core.WithTTL(o.TTL), core.WithLabel(o.Process))
+	opts := []core.Option{core.WithTTL(o.TTL), core.WithLabel(o.Process)}
+	if o.AsyncRelease {
+		opts = append(opts, core.WithAsyncRelease())
+	}
+	locks, err := core.New(backend, opts...)
 	if err != nil {
 		return err
 	}
