@@ -58,6 +58,38 @@ func TestWait_EndsBehindAHungRelease(t *testing.T) {
 	})
 }
 
+// The backend keeps its connections, so no wake-up says that it has recovered.
+func TestWait_OutageEndsShortlyBeforeTheWait(t *testing.T) {
+	const waiters = 60
+	for name, opt := range map[string]core.Option{"ordinary": nil, "fair": core.WithFair()} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				recovery := time.Now().Add(2400 * time.Millisecond)
+				locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
+					if time.Now().Before(recovery) {
+						return driver.ErrUnsent
+					}
+					return nil
+				}}, core.WithWait(3*time.Second), opt)
+
+				var failed atomic.Int32
+				var wg sync.WaitGroup
+				for i := range waiters {
+					wg.Go(func() {
+						if core.Do(t.Context(), locks, fmt.Sprint("order:", i), func(context.Context) error { return nil }) != nil {
+							failed.Add(1)
+						}
+					})
+				}
+				wg.Wait()
+				if n := failed.Load(); n > 0 {
+					t.Errorf("%d of %d waiters failed beside a free key", n, waiters)
+				}
+			})
+		})
+	}
+}
+
 func TestWait_BacksOffInAnOutage(t *testing.T) {
 	for name, c := range map[string]struct {
 		keys, waiters, maxPerSecond int

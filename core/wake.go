@@ -274,7 +274,8 @@ func (ks *keyState) onDueLocked() {
 }
 
 // retryDelayLocked returns how long to wait for a wake-up after an attempt has failed with err.
-func (ks *keyState) retryDelayLocked(err error) time.Duration {
+// waitLeft is what remains of that waiter's wait.
+func (ks *keyState) retryDelayLocked(err error, waitLeft time.Duration) time.Duration {
 	poll := time.Until(alignToGrid(time.Now().Add(between(time.Second, 3*time.Second))))
 
 	if busy := asBusy(err); busy != nil {
@@ -291,7 +292,7 @@ func (ks *keyState) retryDelayLocked(err error) time.Duration {
 	if errors.As(err, &quarantine) && quarantine.RetryAfter > 0 {
 		return min(poll, quarantine.RetryAfter)
 	}
-	return ks.outageBackoffLocked()
+	return ks.outageBackoffLocked(waitLeft)
 }
 
 const (
@@ -311,12 +312,16 @@ const (
 	retrySpacing = 500 * time.Microsecond
 )
 
-func (ks *keyState) outageBackoffLocked() time.Duration {
+func (ks *keyState) outageBackoffLocked(waitLeft time.Duration) time.Duration {
 	retriers := len(ks.locks.keys)
 	if ks.queue.index != nil {
 		retriers += ks.queue.index.fairCount
 	}
 	limit := min(max(usualOutageBackoff, time.Duration(retriers)*retrySpacing), maxOutageBackoff)
+
+	// A server that refused writes sends no wake-up when it accepts them again. The backoff shrinks
+	// towards the end of the wait, so that the waiter does not sleep through its last chance.
+	limit = min(limit, max(waitLeft/4, minOutageBackoff))
 
 	doublings := min(max(ks.outageAttempts-1, 0), 8)
 	backoff := min(minOutageBackoff<<doublings, limit)
