@@ -46,6 +46,8 @@ type keyState struct {
 	silentSince    instant       // since when calls have been in flight without a reply
 	roundTrip      time.Duration // of the latest attempt that got a reply
 
+	holderNote string // of the latest holder that blocked a caller; only for the Tracer
+
 	stopWatch      func() // nil until the backend's Watch has returned
 	watchCalls     int32  // calls of Watch or stopWatch that have not returned
 	schedule.Place        // the first waiter's next poll

@@ -213,6 +213,7 @@ func (w *waiter) leaveQueueLocked() {
 	if w.wait == 0 {
 		return
 	}
+	w.traceLeaveLocked()
 	w.key.queue.remove(w)
 	w.locks.schedule.Remove(w)
 	if w.class == classFair {

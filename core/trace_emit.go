@@ -157,6 +157,15 @@ func (w *waiter) outcome(err error) Outcome {
 func (w *waiter) traceHolderLocked(ks *keyState, busy *NotAcquiredError) {
 	if w.tracer != nil {
 		w.trace.holderNote, w.trace.holder = busy.Note, ks.localHolderTraceLocked()
+		ks.holderNote = busy.Note
+	}
+}
+
+// traceLeaveLocked finds the holder for a waiter that slept in the local queue and was never
+// refused itself. It is the holder that blocked the waiters ahead of it.
+func (w *waiter) traceLeaveLocked() {
+	if w.trace.waitState != waitNone && w.trace.holderNote == "" {
+		w.trace.holderNote = w.key.holderNote
 	}
 }
 
@@ -232,6 +241,11 @@ func (h *hold) traceBeginLocked(w *waiter) {
 	if w.tracer != nil {
 		h.trace = &holdTrace{tracer: w.tracer, start: h.startEventLocked()}
 		w.trace.hold = h.trace
+
+		// Waiters that queued behind an attempt that succeeded at once have seen no refusal.
+		if h.key.holderNote == "" && h.key.queue.size > 0 {
+			h.key.holderNote = w.Note
+		}
 	}
 }
 

@@ -303,6 +303,59 @@ func TestTracer_HolderMark(t *testing.T) {
 	})
 }
 
+// labelTracer is a Noter whose note is the label of the Acquire. It records each HolderNote by label.
+type labelTracer struct {
+	recordingTracer
+	holderNotes sync.Map
+}
+
+type labelKey struct{}
+
+func (*labelTracer) AcquireStart(ctx context.Context, e core.AcquireStart) context.Context {
+	return context.WithValue(ctx, labelKey{}, e.Label)
+}
+
+func (*labelTracer) Note(ctx context.Context) string { return ctx.Value(labelKey{}).(string) }
+
+func (tracer *labelTracer) AcquireEnd(_ context.Context, e core.AcquireEnd) any {
+	tracer.holderNotes.Store(e.Label, e.HolderNote)
+	return nil
+}
+
+// Only the first waiter of a process calls the backend. The others learn of the holder through it.
+func TestTracer_HolderNoteOfQueuedWaiter(t *testing.T) {
+	for name, c := range map[string]struct {
+		remoteHolder bool
+		delay, wait  time.Duration // of the second waiter
+		want         string
+	}{
+		"it gives up":                         {true, time.Second, time.Second, "remote"},
+		"it is served":                        {true, time.Second, time.Minute, "remote"},
+		"it arrives during the first attempt": {true, time.Millisecond, time.Minute, "remote"},
+		"the first attempt succeeds":          {false, time.Millisecond, time.Minute, "first"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				backend, tracer := core.Local(), &labelTracer{}
+				locks := newLocks(t, withLatency(backend, 10*time.Millisecond), core.WithTracer(tracer))
+				if c.remoteHolder {
+					holder := acquire(t, newLocks(t, backend, core.WithTracer(tracer)), "k", core.WithLabel("remote"))
+					time.AfterFunc(5*time.Second, func() { release(t, holder) })
+				}
+
+				go func() { release(t, acquire(t, locks, "k", core.WithLabel("first"), core.WithWait(time.Minute))) }()
+				time.Sleep(c.delay)
+				lease, _ := locks.Acquire(t.Context(), "k", core.WithLabel("second"), core.WithWait(c.wait))
+				release(t, lease)
+				if got, _ := tracer.holderNotes.Load("second"); got != c.want {
+					t.Errorf("HolderNote is %q, want %q", got, c.want)
+				}
+				time.Sleep(time.Minute)
+			})
+		})
+	}
+}
+
 // The hold is lost while the Tracer is still in HoldStart.
 func TestTracer_HoldEndFollowsAcquireEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
