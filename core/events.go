@@ -39,6 +39,13 @@ func (locks *Locks) handleEvent(event any) {
 			ks.loseOwnerLocked(e)
 		}
 
+	case driver.Degraded:
+		if ks := locks.keys[e.Key]; ks != nil {
+			if h, ok := ks.findOwnerLocked(e.Owner).(*hold); ok {
+				h.grant.Degraded = e.Reason
+			}
+		}
+
 	case driver.BreakerEvent:
 		breaker := Breaker{Node: e.Node, State: e.To, Err: e.Err}
 		if e.To != driver.BreakerClosed {

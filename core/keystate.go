@@ -149,6 +149,13 @@ type owned interface {
 
 // loseOwnerLocked ends the hold or completion that the backend has reported as lost.
 func (ks *keyState) loseOwnerLocked(lost driver.Lost) {
+	if target := ks.findOwnerLocked(lost.Owner); target != nil {
+		target.loseLocked(lost.Reason, lost.Err)
+	}
+}
+
+// findOwnerLocked returns the hold or completion of owner, or nil.
+func (ks *keyState) findOwnerLocked(owner string) owned {
 	if ks.byOwner == nil {
 		ks.byOwner = make(map[string]owned, len(ks.holds))
 		for _, h := range ks.holds {
@@ -158,10 +165,7 @@ func (ks *keyState) loseOwnerLocked(lost driver.Lost) {
 			ks.byOwner[c.hold.Owner] = c
 		}
 	}
-
-	if target := ks.byOwner[lost.Owner]; target != nil {
-		target.loseLocked(lost.Reason, lost.Err)
-	}
+	return ks.byOwner[owner]
 }
 
 // holdsLocked returns all holds of the engine.

@@ -26,7 +26,8 @@ type Crossing uint8
 const (
 	// Granted means that the lease was acquired locally, during an outage.
 	Granted Crossing = iota + 1
-	// CarriedOver means that the backend granted the lease and the fallback now renews it locally.
+	// CarriedOver means that the backend granted the lease and the fallback now renews it locally,
+	// or acquires it again because the backend has lost it in an outage.
 	CarriedOver
 	// TakenElsewhere means that another process held the key when the backend recovered. The local
 	// lease is lost; until then both processes held the key.

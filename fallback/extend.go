@@ -77,6 +77,14 @@ func (b *Backend) beginReacquire(h driver.Hold, wasUnsynced bool) bool {
 		return false
 	}
 
+	// During a resync no call of the engine is in flight, and the lease may end before the next one.
+	if !own.degraded {
+		b.notifyLocked(driver.Degraded{Key: h.Key, Owner: h.Owner, Reason: degradedReason})
+		if own.localSince.IsZero() { // a local renewal has reported it already
+			b.reportDegradedLocked(CarriedOver, own.node, h.Key)
+		}
+	}
+
 	b.holds.setState(own, uncertain)
 	own.degraded = true
 	return true

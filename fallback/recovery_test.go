@@ -109,6 +109,47 @@ func TestResync_KeyTakenElsewhere(t *testing.T) {
 	})
 }
 
+// The server recovers before the lease's next renewal, so only the resync can notice the gap.
+func TestResync_ReacquiredLeaseIsDegraded(t *testing.T) {
+	for name, c := range map[string]struct {
+		losesData, renewedLocally bool
+		reports                   int
+	}{
+		"data is lost":                       {true, false, 1},
+		"data is lost after a local renewal": {true, true, 1},
+		"data is kept":                       {false, false, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
+				s := newStore()
+				var reported degradations
+				locks, elsewhere := newEngine(t, fallback.Wrap(s, reported.option())), newEngine(t, s)
+				lease := acquire(t, locks, "k")
+				openBreaker(t, s, locks, down)
+				if c.renewedLocally {
+					time.Sleep(11 * time.Second)
+				}
+
+				s.set("", none)
+				if c.losesData {
+					s.restart()
+					release(t, acquire(t, elsewhere, "k"))
+				}
+				wantState(t, locks, "", "closed")
+				synctest.Wait()
+
+				if lease.Degraded() != c.losesData {
+					t.Errorf("Degraded is %v", lease.Degraded())
+				}
+				if n := reported.count(fallback.CarriedOver); n != c.reports {
+					t.Errorf("reported as carried over %d times, want %d", n, c.reports)
+				}
+				release(t, lease)
+			})
+		})
+	}
+}
+
 func TestResync_AfterHang(t *testing.T) {
 	onFakeClock(t, func(t *testing.T) {
 		s := newStore()

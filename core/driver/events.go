@@ -3,8 +3,8 @@ package driver
 import "time"
 
 // Reporter is a [Backend] that produces events between calls. Each engine calls Report once. The
-// backend must call notify in order, without holding a lock, and with a [Lost], a [BreakerEvent] or
-// a [ClockOffset].
+// backend must call notify in order, without holding a lock, and with a [Lost], a [Degraded], a
+// [BreakerEvent] or a [ClockOffset].
 type Reporter interface {
 	Report(notify func(event any))
 }
@@ -34,6 +34,13 @@ const (
 	ReasonDenied      = "denied"      // the server denied the release
 	ReasonClosed      = "closed"      // it was still held when Close ran out of time
 )
+
+// Degraded reports that a hold continues, although other processes may have held its key too.
+type Degraded struct {
+	Key    Key
+	Owner  string
+	Reason string // as in Grant.Degraded
+}
 
 // BreakerEvent reports a state change of the circuit breaker for one node of a backend.
 type BreakerEvent struct {
