@@ -117,7 +117,7 @@ func (b *Backend) toLocalLocked(h driver.Hold, sent time.Time) driver.Hold {
 	h.TTL = max(h.TTL-time.Since(sent), time.Millisecond)
 	h.Replicas = 0
 	if h.Join != "" {
-		h.Join = b.holds.participant(h.Key, h.Join)
+		h.Join = b.holds.participant(h)
 	}
 	return h
 }

@@ -54,6 +54,20 @@ func (own *hold) hasEnded() bool { return own.isCompleted() || own.state == rele
 // isSynced reports whether the remote backend knows everything about the hold.
 func (own *hold) isSynced() bool { return own.state == stored && !own.isCompleted() }
 
+// isInChainOf reports whether h joins this exclusive hold through a chain of calls. Each service in
+// a chain exports its own owner, so only the fencing token links them.
+func (own *hold) isInChainOf(h driver.Hold) bool {
+	switch {
+	case own.Kind != driver.Exclusive || h.Kind != driver.Exclusive:
+		return false
+	case own.state == stored:
+		// A hand-off raises the token without a call. The token of an earlier hold is smaller.
+		return h.Fence >= own.Fence
+	default:
+		return h.Fence == own.Fence && h.Fence > 0
+	}
+}
+
 // extendTo moves the expiry to t, unless it is later already.
 func (own *hold) extendTo(t time.Time) {
 	if t.After(own.expires) {

@@ -137,17 +137,18 @@ func (t *holdTable) isOccupied(key driver.Key) bool {
 	return holds != nil && holds.occupying > 0
 }
 
-// participant returns a live owner that is the exported one or has joined it, or "" if there is none.
-func (t *holdTable) participant(key driver.Key, exported string) string {
-	if own := t.byOwner[holdID{key.String(), exported}]; own != nil && !own.hasEnded() {
-		return exported
+// participant returns a live owner that is part of the exported hold that h joins, or "" if there
+// is none.
+func (t *holdTable) participant(h driver.Hold) string {
+	if own := t.byOwner[holdID{h.Key.String(), h.Join}]; own != nil && !own.hasEnded() {
+		return h.Join
 	}
 
-	for own := range t.of(key.String()) {
-		if own.Join == "" {
-			break // no joined holds follow
+	for own := range t.of(h.Key.String()) {
+		if own.Join == "" && h.Kind != driver.Exclusive {
+			break // no joined holds follow, and a reader fits beside other readers without joining them
 		}
-		if own.Join == exported && !own.hasEnded() {
+		if !own.hasEnded() && (own.Join == h.Join || own.isInChainOf(h)) {
 			return own.Owner
 		}
 	}
