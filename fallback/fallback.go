@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"sync"
 	"time"
 
@@ -133,6 +134,10 @@ const (
 	retryDelay = 50 * time.Millisecond
 	// retryWindow is how long such attempts are started. The last one may take as long again.
 	retryWindow = driver.TripLimit / 2
+	// minDialAttempts is how many attempts are made, even after retryWindow, if the server refuses
+	// connections. A client that dials five times takes up to a second for each, and a lone caller
+	// would otherwise give up just before the default breaker opens.
+	minDialAttempts = defaultFailures
 )
 
 var errResyncTimeout = driver.Inconclusive(fmt.Errorf("%w: the backend is recovering and has not received this key's leases yet", driver.ErrUnsent))
@@ -143,7 +148,7 @@ var errResyncTimeout = driver.Inconclusive(fmt.Errorf("%w: the backend is recove
 func (b *Backend) route(ctx context.Context, h driver.Hold, remote, localLocked operation) (driver.Grant, error) {
 	var uncertain error // from an earlier attempt that the server may have executed, or still may
 	start := time.Now()
-	for {
+	for attempt := 1; ; attempt++ {
 		n := b.lockSyncedNode(h.Key, driver.TripLimit)
 		if n == nil {
 			return driver.Grant{}, cmp.Or(uncertain, errResyncTimeout)
@@ -165,15 +170,22 @@ func (b *Backend) route(ctx context.Context, h driver.Hold, remote, localLocked 
 			uncertain = err
 		}
 
+		mayRetry := time.Since(start) <= retryWindow || (attempt < minDialAttempts && isRefusedDial(err))
 		switch {
 		case !driver.IsOutage(err):
 			return grant, cmp.Or(uncertain, err)
 		case n.servesLocally():
 			// The next round is served locally.
-		case time.Since(start) > retryWindow:
+		case !mayRetry:
 			return grant, cmp.Or(uncertain, err)
 		default:
 			time.Sleep(retryDelay)
 		}
 	}
+}
+
+// isRefusedDial reports whether a connection could not be opened, for another reason than silence.
+func isRefusedDial(err error) bool {
+	var op *net.OpError
+	return errors.As(err, &op) && op.Op == "dial" && !op.Timeout()
 }

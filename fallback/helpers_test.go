@@ -79,7 +79,7 @@ func onFakeClock(t *testing.T, fn func(t *testing.T)) {
 	})
 }
 
-func newEngine(t *testing.T, b core.Backend, opts ...core.Option) *core.Locks {
+func newEngine(t testing.TB, b core.Backend, opts ...core.Option) *core.Locks {
 	t.Helper()
 	locks, err := core.New(b, opts...)
 	if err != nil {
@@ -93,7 +93,7 @@ func newEngine(t *testing.T, b core.Backend, opts ...core.Option) *core.Locks {
 	return locks
 }
 
-func acquire(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
+func acquire(t testing.TB, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
 	t.Helper()
 	lease, err := locks.Acquire(context.Background(), key, opts...)
 	if err != nil {
@@ -102,7 +102,7 @@ func acquire(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *
 	return lease
 }
 
-func release(t *testing.T, lease *core.Lease) {
+func release(t testing.TB, lease *core.Lease) {
 	t.Helper()
 	if err := lease.Release(context.Background()); err != nil {
 		t.Errorf("release %s: %v", lease.Key(), err)

@@ -51,7 +51,10 @@ func defaultSettings() settings {
 	}}
 }
 
-func defaultReadyToTrip(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= 3 }
+// defaultFailures is how many failures in a row open the default breaker.
+const defaultFailures = 3
+
+func defaultReadyToTrip(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= defaultFailures }
 
 // require records an error unless valid is true.
 func (s *settings) require(valid bool, option string, value any, rule string) {

@@ -85,6 +85,56 @@ func TestRedis_RestartsEmpty(t *testing.T) {
 	release(t, acquire(t, elsewhere, "during"))
 }
 
+// A client with go-redis' defaults dials five times before each call fails.
+func TestRedis_RefusesConnectionsOfDefaultClient(t *testing.T) {
+	t.Parallel()
+	for name, start := range map[string]func(t testing.TB) (core.Backend, []*redistest.Server){
+		"one server": func(t testing.TB) (core.Backend, []*redistest.Server) {
+			server := redistest.Start(t)
+			return core.Redis(server.Client()), []*redistest.Server{server}
+		},
+		"no earlier call": func(t testing.TB) (core.Backend, []*redistest.Server) {
+			server := redistest.Start(t)
+			server.Kill()
+			return core.Redis(server.Client()), nil
+		},
+		"Sentinel": func(t testing.TB) (core.Backend, []*redistest.Server) {
+			set := redistest.StartSentinel(t, 0, 1)
+			return core.Redis(set.Client()), set.Nodes()
+		},
+		"Cluster": func(t testing.TB) (core.Backend, []*redistest.Server) {
+			cluster := redistest.StartCluster(t, 2, 0)
+			return core.Redis(cluster.Client()), []*redistest.Server{cluster.MasterFor("k")}
+		},
+		"RedLock": func(t testing.TB) (core.Backend, []*redistest.Server) {
+			servers := redistest.StartN(t, 3)
+			return core.RedLock([]redis.UniversalClient{servers[0].Client(), servers[1].Client(), servers[2].Client()}), servers[:2]
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			redistest.RetryIfStarved(t, func(t testing.TB) {
+				backend, servers := start(t)
+				locks := newEngine(t, fallback.Wrap(backend))
+				if len(servers) > 0 {
+					release(t, acquire(t, locks, "k", waitLong))
+				}
+				for _, s := range servers {
+					s.Kill()
+				}
+
+				began := time.Now()
+				lease, err := locks.Acquire(t.Context(), "k")
+				t.Logf("returned after %v", time.Since(began))
+				if !lease.Degraded() {
+					t.Errorf("the first caller has no local lock: %v", err)
+				}
+				release(t, lease)
+			})
+		})
+	}
+}
+
 func TestRedis_OutOfMemory(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)

@@ -15,7 +15,8 @@ import (
 type broadcast struct {
 	*RedLock
 	owner    string
-	timer    *time.Timer
+	timer    *time.Timer // fires halfway to the deadline, and then at it
+	deadline time.Time
 	replies  []reply       // by node; readable only once received
 	arrived  chan int      // the indexes of the nodes that have replied
 	finished atomic.Uint32 // the same as a bit set
@@ -45,12 +46,13 @@ type details struct {
 // broadcast runs call at every node, after the owner's earlier calls. Replies are awaited for timeout.
 func (r *RedLock) broadcast(owner string, timeout time.Duration, call func(n *nodeState) reply) *broadcast {
 	b := &broadcast{
-		RedLock: r,
-		owner:   owner,
-		timer:   time.NewTimer(timeout),
-		replies: make([]reply, len(r.nodes)),
-		arrived: make(chan int, len(r.nodes)),
-		pending: len(r.nodes),
+		RedLock:  r,
+		owner:    owner,
+		timer:    time.NewTimer(timeout / 2),
+		deadline: time.Now().Add(timeout),
+		replies:  make([]reply, len(r.nodes)),
+		arrived:  make(chan int, len(r.nodes)),
+		pending:  len(r.nodes),
 	}
 
 	// The mutex gives concurrent broadcasts the same order at all nodes.
@@ -101,8 +103,21 @@ func (b *broadcast) next() *reply {
 		b.pending--
 		return &b.replies[i]
 	case <-b.timer.C:
+	}
+
+	left := time.Until(b.deadline)
+	if left <= 0 {
 		return nil
 	}
+
+	// A client may go on dialing a dead node past the deadline. A probe shows by then that it is down.
+	for i, n := range b.nodes {
+		if !b.received[i] {
+			n.checkConnection()
+		}
+	}
+	b.timer.Reset(left)
+	return b.next()
 }
 
 // waitAll waits until all nodes have replied or the time is up, and returns a reply for each.

@@ -101,6 +101,11 @@ type prober interface {
 // recordMissedVote records that a vote has timed out on the node, and starts to find out why.
 func (n *nodeState) recordMissedVote() {
 	n.missedVote.Store(true)
+	n.checkConnection()
+}
+
+// checkConnection starts to probe the node's server on a fresh connection, if the node can do that.
+func (n *nodeState) checkConnection() {
 	if p, ok := n.Node.(prober); ok {
 		p.StartProbe()
 	}
