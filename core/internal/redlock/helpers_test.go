@@ -81,7 +81,7 @@ func mustRefuse(t *testing.T, r *RedLock) {
 }
 
 // newEnrolled returns a RedLock whose nodes have been probed.
-func newEnrolled(t *testing.T, nodes []Node, opts ...Option) *RedLock {
+func newEnrolled(t testing.TB, nodes []Node, opts ...Option) *RedLock {
 	t.Helper()
 	r := New(nodes, opts...)
 	if err := r.Check(); err != nil {
@@ -111,13 +111,13 @@ func silentMaster(t testing.TB) int {
 }
 
 // newOnServers returns a RedLock with a long node timeout, for servers that share a busy machine.
-func newOnServers(t *testing.T, servers []*redistest.Server, opts ...Option) *RedLock {
+func newOnServers(t testing.TB, servers []*redistest.Server, opts ...Option) *RedLock {
 	t.Helper()
 	return newEnrolled(t, Redis(clients(servers)), append([]Option{WithNodeTimeout(time.Second)}, opts...)...)
 }
 
 // eventually polls until try returns nil. If it never does, the test's log has its last error.
-func eventually(t *testing.T, try func() error) {
+func eventually(t testing.TB, try func() error) {
 	t.Helper()
 	var err error
 	defer func() {

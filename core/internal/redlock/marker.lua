@@ -8,6 +8,9 @@
 -- frees its replication backlog. It has lost nothing then. To recognize that, the epoch of an
 -- enrolled node ends in ".<run ID>", which names the server process.
 --
+-- A new epoch contains "@<seconds>" if the node has lost nothing since the server started, at that
+-- time at the latest. Older versions treat it as a part of the name.
+--
 -- KEYS[1]  the marker: "<replication ID> <epoch> new", or "... enrolled"
 -- KEYS[2]  exists during the quarantine
 -- ARGV[1]  a random name for a new epoch
@@ -23,18 +26,11 @@ local function runID()
   return string.match(redis.call('INFO', 'server'), 'run_id:(%x+)')
 end
 
--- Reports whether the process that was enrolled has been a master ever since. master_replid2 alone
--- does not prove that: a promotion sets it, but the first replica afterwards clears it. A master
--- becomes a replica only by a command, and that shows in the statistics unless they were reset.
-local function keptItsData()
-  local enrolledRun = state == 'enrolled' and string.match(epoch, '%.(%x+)$')
-  if not enrolledRun or enrolledRun ~= runID() or not string.find(replication, 'master_replid2:0+\r') then
-    return false
-  end
-
+-- Reports whether the statistics show that the server process has run none of the commands.
+local function neverRan(commands)
   local stats = redis.call('INFO', 'commandstats')
   -- Redis 6 does not count subcommands, so there any CONFIG may have been a reset.
-  for _, command in ipairs({ 'replicaof', 'slaveof', 'failover', 'config|resetstat', 'config' }) do
+  for _, command in ipairs({ 'config|resetstat', 'config', unpack(commands) }) do
     if string.find(stats, 'cmdstat_' .. command .. ':', 1, true) then
       return false
     end
@@ -42,9 +38,35 @@ local function keptItsData()
   return string.find(stats, 'cmdstat_info:', 1, true) ~= nil -- otherwise the statistics are hidden
 end
 
+-- Reports whether the server process has always been a master. master_replid2 alone does not prove
+-- that: a promotion sets it, but the first replica afterwards clears it. A master becomes a replica
+-- only by a command.
+local function wasAlwaysMaster()
+  return string.find(replication, 'master_replid2:0+\r') and neverRan({ 'replicaof', 'slaveof', 'failover' })
+end
+
+-- Reports whether the process that was enrolled has been a master ever since.
+local function keptItsData()
+  local enrolledRun = state == 'enrolled' and string.match(epoch, '%.(%x+)$')
+  return enrolledRun and enrolledRun == runID() and wasAlwaysMaster()
+end
+
+-- Returns the name of a new epoch. The time of the loss is known only if nothing can have removed a
+-- lock since the server started. That is decided here and not at the enrolment, because a rollback
+-- runs DEL too.
+local function newEpoch()
+  local uptime = string.match(redis.call('INFO', 'server'), 'uptime_in_seconds:(%d+)')
+  local removedNothing = neverRan({ 'flushall', 'flushdb', 'swapdb', 'del', 'unlink', 'debug' })
+    and string.find(redis.call('INFO', 'stats'), '\nevicted_keys:0\r', 1, true)
+  if not (uptime and removedNothing and wasAlwaysMaster()) then
+    return ARGV[1]
+  end
+  return ARGV[1] .. '@' .. (redis.call('TIME')[1] - uptime + 1) -- both are rounded down
+end
+
 if markerReplid ~= replid then
   if not keptItsData() then
-    epoch, state = ARGV[1], 'new'
+    epoch, state = newEpoch(), 'new'
   end
   marker = table.concat({ replid, epoch, state }, ' ')
   redis.call('SET', KEYS[1], marker)

@@ -20,6 +20,7 @@ type nodeState struct {
 	clockOffset atomic.Int64          // its clock minus ours, in nanoseconds
 
 	quarantinedUntil time.Time // guarded by RedLock.mu
+	seenEnrolled     time.Time // when a probe last found it enrolled; used only by probes, one at a time
 
 	mu      sync.Mutex
 	queues  map[string][]func()    // by owner, while a call is running: the calls that follow it

@@ -6,6 +6,7 @@ import (
 	_ "embed"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -136,6 +137,11 @@ func (n *redisNode) runMarkerScript(epoch string, quarantine time.Duration) (m M
 	m.Enrolled = state == "enrolled"
 	m.Quarantine = time.Duration(max(0, quarantineMillis)) * time.Millisecond
 	m.Clock = time.Unix(seconds, micros*1000)
+	if _, started, ok := strings.Cut(m.Epoch, "@"); ok && !m.Enrolled {
+		if at, err := strconv.ParseInt(started, 10, 64); err == nil {
+			m.SinceLoss = max(0, m.Clock.Sub(time.Unix(at, 0)))
+		}
+	}
 
 	if m.Enrolled && m.Quarantine == 0 {
 		n.healthy.Store(&marker{

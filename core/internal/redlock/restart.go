@@ -33,6 +33,7 @@ type Memory struct {
 	Epoch      string        // changes each time the node loses its data
 	Enrolled   bool          // in this epoch
 	Quarantine time.Duration // the time that remains
+	SinceLoss  time.Duration // if it is not enrolled: the least time since it lost its data, or 0
 	Clock      time.Time
 }
 
@@ -102,19 +103,31 @@ func (r *RedLock) enrolNodes(firstProbe bool) error {
 			continue
 		}
 
-		// The margin is for clock drift: holds expire by other clocks than the quarantine does.
-		quarantine := r.maxTTL + r.maxTTL/50 + 10*time.Millisecond
-		if firstStart {
-			quarantine = 0
-		}
-
 		var wg sync.WaitGroup
 		for _, i := range empty {
+			var quarantine time.Duration
+			if !firstStart {
+				quarantine = r.quarantineFor(r.nodes[i], replies[i].memory)
+			}
 			wg.Go(func() { _ = r.nodes[i].Enrol(context.Background(), replies[i].memory, quarantine) })
 		}
 		wg.Wait()
 		return err
 	}
+}
+
+// quarantineFor returns how long the holds that n has lost may still last.
+func (r *RedLock) quarantineFor(n *nodeState, seen Memory) time.Duration {
+	// The margin is for clock drift: holds expire by other clocks than the quarantine does.
+	full := r.maxTTL + r.maxTTL/50 + 10*time.Millisecond
+	if r.strictRestart {
+		return full
+	}
+
+	// The node's address may have moved to a server that was started earlier. The loss is then more
+	// recent than that server knows, but not older than the last probe that found the node enrolled.
+	elapsed := min(seen.SinceLoss, time.Since(n.seenEnrolled))
+	return max(0, full-elapsed)
 }
 
 func sameEpoch(a, b reply) bool { return a.memory.Epoch == b.memory.Epoch }
@@ -135,7 +148,9 @@ func (r *RedLock) readNodes(timeout time.Duration) (replies []reply, empty []int
 			continue
 		}
 
-		if !reply.memory.Enrolled {
+		if reply.memory.Enrolled {
+			n.seenEnrolled = time.Now()
+		} else {
 			empty = append(empty, i)
 		}
 		first, duplicate := servers[reply.memory.Server]
