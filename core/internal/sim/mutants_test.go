@@ -153,6 +153,10 @@ var mutants = []mutant{
 		"RedLock waiters keep waking each other while a majority reports the key as held",
 		[]edit{{"core/internal/redlock/watch.go", "len(w.free) >= r.quorum", "len(w.free) > 0"}},
 	},
+	{
+		"two processes hold a key, each on half of an even number of RedLock nodes",
+		[]edit{{"core/internal/redlock/redlock.go", "len(nodes)/2 + 1", "(len(nodes) + 1) / 2"}},
+	},
 }
 
 func TestMutantsAreFound(t *testing.T) {
@@ -163,7 +167,8 @@ func TestMutantsAreFound(t *testing.T) {
 				return
 			}
 			cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-count=1", "-run", "TestSimulation", ".", "-v", "-sim.for", "3m",
-				fmt.Sprint("-sim.fallback=", strings.HasPrefix(m.edits[0].file, "fallback/")))
+				fmt.Sprint("-sim.fallback=", strings.HasPrefix(m.edits[0].file, "fallback/")),
+				fmt.Sprint("-sim.redlock=", strings.HasPrefix(m.edits[0].file, "core/internal/redlock/")))
 			out, err := cmd.CombinedOutput()
 			findings := regexp.MustCompile(`after \d+ runs|BROKEN: .*|(?m)^panic: a callback panics`).FindAllString(string(out), -1)
 			if err == nil || len(findings) == 0 {

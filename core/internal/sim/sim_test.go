@@ -18,6 +18,7 @@ var (
 	only         = flag.String("sim.seed", "", "repeat only this world, such as 7, or 7/1a for a simplified one")
 	from         = flag.Uint64("sim.from", 1, "the first seed; 0 picks a random one")
 	onlyFallback = flag.Bool("sim.fallback", false, "only in worlds with a fallback")
+	onlyRedLock  = flag.Bool("sim.redlock", false, "only in worlds with a RedLock")
 	last         = flag.Duration("sim.for", 3*time.Second, "for how long")
 	lines        = flag.Int("sim.lines", 60, "lines of history to show for a failure")
 )
@@ -43,11 +44,16 @@ func TestSimulation(t *testing.T) {
 		if !repeated {
 			seed++
 		}
-		for *onlyFallback && !newWorld(seed, smaller).fallback {
+		for !repeated && !isSelected(newWorld(seed, smaller).config) {
 			seed++
 		}
 	}
 	t.Logf("%d worlds, %.0f hours, %d leases", runs, lived.Hours(), granted)
+}
+
+// isSelected reports whether a world has the parts that the flags ask for.
+func isSelected(c config) bool {
+	return (c.fallback || !*onlyFallback) && (c.redlock || !*onlyRedLock)
 }
 
 func parse(t *testing.T, name string) (seed, smaller uint64) {

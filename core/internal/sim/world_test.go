@@ -55,7 +55,7 @@ func (w *world) run(*testing.T) {
 	defer w.checker.stop()
 	nodes := 1
 	if w.redlock {
-		nodes = 3 + 2*w.rand.IntN(2)
+		nodes = 3 + w.rand.IntN(4)
 	}
 	for i := range nodes {
 		// Clocks may differ by 1 %, see core's leaseDeadline.
