@@ -9,8 +9,8 @@ replace github.com/latchkit/latchkit => ../../
 require (
 	connectrpc.com/connect v1.16.2
 	github.com/latchkit/latchkit v0.0.0-20261226032050-30acce38f2b5
-	google.golang.org/genproto/googleapis/rpc v0.0.0-20250528174236-200df99c418a
-	google.golang.org/protobuf v1.36.9
+	google.golang.org/genproto/googleapis/rpc v0.0.0-20240528184218-531527333157
+	google.golang.org/protobuf v1.34.1
 )
 
 require (

@@ -26,8 +26,17 @@ type service struct {
 	packages []string // its imports, as module@version or module//package@version
 }
 
-// The versions are those of December 2025, or the oldest that an adapter supports.
+// The versions are the oldest that latchkit supports, or those of December 2025.
 var services = map[string]service{
+	"oldest": {packages: []string{
+		"github.com/gin-gonic/gin@v1.10.0",
+		"github.com/labstack/echo/v4@v4.12.0",
+		"github.com/redis/go-redis/v9@v9.17.2",
+		"google.golang.org/grpc@v1.65.0",
+		"google.golang.org/protobuf//proto@v1.34.1",
+		"go.opentelemetry.io/otel@v1.28.0",
+		"go.opentelemetry.io/otel/sdk//trace@v1.28.0",
+	}},
 	"everything": {packages: []string{
 		"github.com/gin-gonic/gin@v1.11.0",
 		"github.com/labstack/echo/v4@v4.14.0",
@@ -37,13 +46,14 @@ var services = map[string]service{
 		"go.opentelemetry.io/otel@v1.39.0",
 		"go.opentelemetry.io/otel/sdk//trace@v1.39.0",
 	}},
-	"gin":  {packages: []string{"github.com/gin-gonic/gin@v1.11.0"}},
-	"echo": {packages: []string{"github.com/labstack/echo/v4@v4.14.0"}},
-	"grpc": {packages: []string{"google.golang.org/grpc@v1.77.0"}},
+	"gin":  {packages: []string{"github.com/gin-gonic/gin@v1.10.0"}},
+	"grpc": {packages: []string{"google.golang.org/grpc@v1.65.0"}},
+	// With an older echo alone, gin and grpc raise its golang.org/x modules by one version.
+	"echo": {packages: []string{"github.com/labstack/echo/v4@v4.13.3"}},
 	"echo v5": {"echo5lock", []string{
 		"github.com/labstack/echo/v5//middleware@v5.3.1",
 		"github.com/redis/go-redis/v9@v9.17.2",
-		"go.opentelemetry.io/otel@v1.39.0",
+		"go.opentelemetry.io/otel@v1.28.0",
 	}},
 	"gocron": {"contrib/gocronlock", []string{
 		"github.com/go-co-op/gocron/v2@v2.16.2",
@@ -55,7 +65,7 @@ var services = map[string]service{
 	}},
 	"connect": {"contrib/connectlock", []string{
 		"connectrpc.com/connect@v1.16.2",
-		"google.golang.org/protobuf//proto@v1.36.11",
+		"google.golang.org/protobuf//proto@v1.34.1",
 		"github.com/redis/go-redis/v9@v9.17.2",
 	}},
 }
