@@ -18,10 +18,19 @@ NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
 # The packages whose behaviour depends on the version of go-redis.
 REDIS_PACKAGES := ./core/internal/redisstore ./core/internal/redlock ./fallback
 
+# The adapters, and the packages that they share.
+ADAPTER_PACKAGES := ./echolock ./ginlock ./grpclock ./httplock ./internal/admit/...
+
+# The packages that check the repository instead of the library.
+REPO_PACKAGES := tests/compat tests/docs tests/upgrades
+
+# All other packages, except for the model of RedLock, which runs none of the library's code.
+LIBRARY_PACKAGES := $$(go list -e work | grep -v $(foreach dir,$(REPO_PACKAGES) tests/model,-e '/$(dir)$$'))
+
 # The checks share their build flags, so that each package is compiled once. Inlining and DWARF are
 # off because they are two fifths of the compiler's work, and gin's MessagePack support because it
 # takes as long to compile as go-redis. Fewer garbage collections save another sixth.
-CHECKS := ci test conformance lint vet oldest oldest-redis newest
+CHECKS := ci test test-repo conformance lint vet oldest oldest-redis newest
 BUILD_FLAGS := -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
 # The Lua interpreter of the embedded Redis and SQLite are not instrumented for races. That would make
 # them several times slower, and they run none of latchkit's Go code.
@@ -31,10 +40,6 @@ $(CHECKS): export GOFLAGS := $(if $(findstring nomsgpack,$(USER_FLAGS)),$(USER_F
 $(CHECKS): export GOGC := 400
 $(CHECKS): export GOMEMLIMIT := 3GiB
 
-# go test hides the output of a package that passes, including its reasons for skipping.
-HISTORY_NOTICE := git cat-file -e '95b3d6e^{commit}' 2>/dev/null || \
-	echo 'SKIPPED: tests/compat needs the git history; use a full clone, or run git fetch --unshallow' >&2
-
 .PHONY: help
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -43,12 +48,24 @@ help: ## List the targets
 # -count=1: Go's test cache does not notice a change to the documentation or to another module.
 # -p 7: most packages wait more than they compute.
 .PHONY: test
-test: ## Run all tests with the race detector; installs Redis and PostgreSQL if they are missing
+test: ## Run the library's tests with the race detector; installs Redis and PostgreSQL if they are missing
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	$(MAKE) servers & go build work && wait $$!
 	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_REQUIRE_PROMTOOL=$(CI) LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) \
-		go test -p 7 -vet=off -count=1 work
-	@$(HISTORY_NOTICE)
+		go test -p 7 -vet=off -count=1 $(LIBRARY_PACKAGES)
+
+# go test hides the output of a package that passes, including its reasons for skipping.
+.PHONY: test-repo
+test-repo: servers ## Check the documentation, the compatibility with earlier releases, and that nothing is upgraded
+	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) go test -p 3 -vet=off -count=1 $(REPO_PACKAGES:%=./%)
+	@git cat-file -e '95b3d6e^{commit}' 2>/dev/null || \
+		echo 'SKIPPED: tests/compat needs the git history; use a full clone, or run git fetch --unshallow' >&2
+
+# The other checks turn inlining off, but Named and Int recognize key functions by their code pointer,
+# which inlining can change.
+.PHONY: test-inlined
+test-inlined: servers ## Test the adapters with the compiler's default flags, as a service is built
+	LATCHKIT_REQUIRE_REDIS=1 GOFLAGS=-tags=nomsgpack go test -p 4 -vet=off -count=1 $(ADAPTER_PACKAGES) $(NESTED:%=./%/...)
 
 .PHONY: servers
 servers:
@@ -56,13 +73,13 @@ servers:
 	internal/tools/install-databases.sh $(LATCHKIT_DATABASES)
 
 .PHONY: quick
-quick: ## Run the tests without the race detector; skips those whose server is not installed
-	go test -count=1 work
-	@$(HISTORY_NOTICE)
+quick: ## Run the library's tests without the race detector; skips those whose server is not installed
+	go test -count=1 $(LIBRARY_PACKAGES)
 
 .PHONY: ci
-ci: ## Run what CI runs: test with MariaDB too, oldest, conformance, oldest-redis, newest, vet and lint
+ci: ## Run what CI runs: test with MariaDB too, test-repo, test-inlined, oldest, conformance, oldest-redis, newest, vet and lint
 	$(MAKE) test LATCHKIT_DATABASES=postgres,mariadb
+	$(MAKE) test-repo test-inlined
 	$(MAKE) -j3 oldest
 	$(MAKE) conformance oldest-redis newest vet lint
 
@@ -70,9 +87,14 @@ ci: ## Run what CI runs: test with MariaDB too, oldest, conformance, oldest-redi
 conformance: servers ## Run the suite of core/locktest on every backend and topology
 	LATCHKIT_REQUIRE_REDIS=1 go test -count=1 -vet=off ./core/locktest -run '^TestRun$$' -parallel 9 -locktest.all
 
+# The pinned golangci-lint cannot read the standard library of a newer Go.
 .PHONY: lint
 lint: ## Run golangci-lint on all modules; installs it if it is missing
+ifneq ($(filter go1.25% go1.26%,$(shell go env GOVERSION)),)
 	internal/tools/lint.sh
+else
+	@echo 'SKIPPED: make lint needs Go 1.25 or 1.26' >&2
+endif
 
 .PHONY: vet
 vet: ## Run go vet on all modules, and check the formatting
@@ -138,7 +160,7 @@ bench: servers ## Measure scaling, compare with other libraries, and update the 
 	cd bench && go build -o results/bench . && results/bench -only "$(ONLY)" -rounds $(ROUNDS)
 
 .PHONY: model
-model: ## Explore the large models of RedLock; takes minutes and several GB
+model: ## Explore the models of RedLock; takes minutes and several GB
 	go test ./tests/model -count=1 -v -timeout 1h -long
 
 .PHONY: chaos

@@ -60,7 +60,7 @@ func TestRedLock_EachRuleIsNeeded(t *testing.T) {
 	} {
 		t.Run(c.without, func(t *testing.T) {
 			if c.model.Start && !*long {
-				t.Skip("too large for make test; make model runs it")
+				t.Skip("too large without -long, which make model sets")
 			}
 			c.disable(&c.model)
 			if f := explore(t, c.model); f == nil {
