@@ -20,17 +20,17 @@ import (
 // If ctx already holds key, the call is reentrant: fn runs each time and nothing is stored, because
 // only the outermost lease decides how the hold ends.
 //
-// The value is stored as JSON, and the first caller gets the decoded value too, so that all callers
-// see the same. Fields tagged `json:"-"` are left out, a type with its own MarshalJSON or
-// MarshalText keeps what that method writes, and the contents of an interface come back in JSON's
-// generic types. Any other change is an error:
+// The value is stored as encoding/json writes it, so unexported fields are left out, and the contents
+// of an interface come back in JSON's generic types. The first caller gets the decoded value too, so
+// that all callers see the same. These are errors:
 //
-//   - A T that JSON cannot carry, such as a struct without exported fields, is [ErrInvalidOption]
-//     before fn runs.
-//   - A value that JSON cannot carry or would change (NaN, a cycle, data in an unexported field, an
-//     integer in an interface that float64 cannot hold, more than 16 MiB or than Redis accepts) is
-//     returned together with [ErrResultDropped]. The work counts as done: later callers get a
-//     [*NotAcquiredError] with Completed set, and no value.
+//   - A T that JSON cannot carry is [ErrInvalidOption] before fn runs. That includes a struct that
+//     exports no field and hides numbers or strings, as money{cents int64} does, unless it has
+//     MarshalJSON and UnmarshalJSON.
+//   - A value that does not encode or decode (NaN, a cycle), is larger than 16 MiB or than Redis
+//     accepts, has an integer in an interface that float64 cannot hold, or has such a struct behind a
+//     pointer or in an interface, is returned together with [ErrResultDropped]. The work counts as
+//     done: later callers get a [*NotAcquiredError] with Completed set, and no value.
 //   - A stored value that does not decode as T is [ErrResultDropped] too, and fn does not run.
 //
 // fn may run again if its process dies before the value is stored, if Redis loses its data, or

@@ -49,14 +49,11 @@ func TestOnce_RunsAgainAfterFailure(t *testing.T) {
 // The caller that produced the value gets it with an error. The work still does not run again.
 func TestOnce_ValueCannotBeStored(t *testing.T) {
 	locks := newLocks(t, core.Local())
-	type price struct {
-		Currency string
-		cents    int64
-	}
+	type money struct{ cents int64 }
 	for name, value := range map[string]any{
-		"not a number":     math.NaN(),
-		"large id":         map[string]any{"id": 700000000000000123},
-		"unexported field": price{"EUR", 995},
+		"not a number":  math.NaN(),
+		"large id":      map[string]any{"id": 700000000000000123},
+		"hidden amount": money{995},
 	} {
 		got, err := core.Once(t.Context(), locks, name, time.Hour, func(context.Context) (any, error) { return value, nil })
 		if !errors.Is(err, core.ErrResultDropped) || got == nil {

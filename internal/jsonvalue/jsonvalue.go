@@ -1,19 +1,14 @@
-// Package jsonvalue stores Go values as JSON for core.Once and sqllock.Once. A value survives
-// unchanged, or the caller gets an error.
+// Package jsonvalue stores Go values for core.Once and sqllock.Once, as encoding/json writes them.
+// It adds two rules, against amounts and IDs that would change without an error:
 //
-// These differences do not count as a change:
-//
-//   - A field tagged `json:"-"` is left out, and so is the state of a mutex or a protobuf message.
-//   - A type with its own MarshalJSON or MarshalText decides what its value is.
-//   - An empty slice or map may come back as nil.
-//   - What an interface holds comes back in JSON's generic types, such as float64 for a number,
-//     provided that no digit is lost.
+//   - An opaque struct is refused. That is one which exports no field and hides numbers or strings,
+//     as money{cents int64} does, unless it has methods that write and read it.
+//   - An integer in an interface is refused if float64 cannot hold it.
 //
 // Errors name types and fields but never a value, because a stored result may be confidential.
 package jsonvalue
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -24,10 +19,10 @@ import (
 
 // Check returns an error if T has a part that JSON cannot carry, whatever its value. Call it before
 // the work that produces the value. Each type is examined once per process.
-func Check[T any]() error { return infoOf(reflect.TypeFor[T]()).err }
+func Check[T any]() error { return checkType(reflect.TypeFor[T]()) }
 
 // Encode returns v as JSON, and the value that [Decode] returns for that JSON. It returns an error
-// if that value differs from v, or if a method of v panics.
+// if either step fails, if v breaks a rule of the package, or if a method of v panics.
 func Encode[T any](v T) (data []byte, decoded T, err error) {
 	var zero T
 
@@ -50,8 +45,8 @@ func Encode[T any](v T) (data []byte, decoded T, err error) {
 		return nil, zero, err
 	}
 
-	if c := compare(reflect.ValueOf(&v).Elem(), reflect.ValueOf(&decoded).Elem()); c != nil {
-		return nil, zero, c.errorIn(reflect.TypeFor[T]())
+	if err := checkOpaque(reflect.ValueOf(&v).Elem()); err != nil {
+		return nil, zero, err
 	}
 	return data, decoded, nil
 }
@@ -59,31 +54,13 @@ func Encode[T any](v T) (data []byte, decoded T, err error) {
 // Decode returns the value stored in data. After an error the value is the zero T.
 func Decode[T any](data []byte) (T, error) {
 	var value, zero T
-	t := reflect.TypeFor[T]()
 	if err := json.Unmarshal(data, &value); err != nil {
-		return zero, &decodeError{t, err}
+		return zero, &decodeError{reflect.TypeFor[T](), err}
 	}
-	if !infoOf(t).hasInterface {
-		return value, nil
-	}
-
-	// A number in an interface has become a float64. Decode again with the digits kept, to see
-	// whether any were lost.
-	var exact T
-	if err := unmarshalExact(data, &exact); err != nil {
-		return zero, &decodeError{t, err}
-	}
-	if c := compare(reflect.ValueOf(&exact).Elem(), reflect.ValueOf(&value).Elem()); c != nil {
-		return zero, c.errorIn(t)
+	if err := checkDigits(reflect.ValueOf(&value).Elem(), data); err != nil {
+		return zero, fmt.Errorf("JSON would change this %v: %w", reflect.TypeFor[T](), err)
 	}
 	return value, nil
-}
-
-// unmarshalExact is json.Unmarshal, except that a number in an interface becomes a json.Number.
-func unmarshalExact(data []byte, target any) error {
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	return decoder.Decode(target)
 }
 
 // describePanic returns the text of a runtime error. Of any other panic it returns only the type,

@@ -3,11 +3,12 @@ package jsonvalue
 import (
 	"encoding/json"
 	"errors"
+	"maps"
 	"math"
 	"math/big"
 	"net/netip"
 	"reflect"
-	"strconv"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,11 +20,6 @@ import (
 )
 
 type money struct{ cents int64 }
-
-type price struct {
-	Currency string
-	cents    int64
-}
 
 // writeOnly has no method that reads its JSON back.
 type writeOnly struct{ cents int64 }
@@ -123,70 +119,109 @@ func refused[T any](t *testing.T, value T, want string) {
 	}
 }
 
-func TestEncode_ReportsChanges(t *testing.T) {
-	type stamped struct {
-		time.Time
-		Cents int
-	}
-	type left struct{ ID int }
-	type right struct{ ID int }
-	type ambiguous struct {
-		left
-		right
-	}
+func TestEncode_RefusesValues(t *testing.T) {
+	type item struct{ ID int }
 
-	refused(t, struct{ Items []price }{[]price{{"EUR", 4711}}}, ".Items[].cents: the field is not exported")
-	refused(t, struct{ Total *money }{&money{4711}}, ".Total.cents")
-	refused(t, map[string]any{"4711": price{"EUR", 1}}, "[].cents")
+	refused(t, struct{ Total *money }{&money{4711}}, "jsonvalue.money, which exports no field")
+	refused(t, struct{ Items []money }{[]money{{}, {4711}}}, "exports no field")
+	refused(t, map[string]any{"4711": []any{struct{ Total money }{money{1}}}}, "exports no field")
+	refused(t, map[int]any{1: *big.NewInt(4711)}, "exports no field") // its method needs a pointer
+	refused[any](t, errors.New("4711"), "exports no field")
+	refused(t, writeOnly{4711}, "UnmarshalJSON")
 	refused(t, map[string]any{"id": 700000000000004711}, "loses digits")
+	refused(t, map[string]any{"id": -(1<<53 + 1)}, "loses digits")
 	refused(t, map[string]any{"id": 700000000000000100}, "loses digits") // the shortest spelling of …128
-	refused(t, []any{left{700000000000004711}}, "loses digits")
-	refused[any](t, json.Number("0.12345678901234564711"), "loses digits")
-	refused[any](t, errors.New("4711"), "not exported")
-	refused(t, "4711\xff", "UTF-8")
-	refused(t, map[string]int{"4711\xff": 1}, "key")
-	refused(t, stamped{time.Now(), 4711}, ".Cents")
-	refused(t, ambiguous{left{4711}, right{1}}, ".left.ID")
-	refused(t, writeOnly{4711}, "another value")
+	refused(t, []any{item{700000000000004711}}, "loses digits")
 	refused(t, math.NaN(), "NaN")
 }
 
-type (
-	stamp  struct{ time.Time }
-	status int
-)
+func TestEncode_KeepsLargeNumbersOutsideInterfaces(t *testing.T) {
+	type row struct {
+		ID    int64
+		Extra map[string]any
+	}
+	unchanged(t, row{700000000000000123, map[string]any{"id": "700000000000000123", "size": float64(1 << 53), "mass": 6e24}})
+}
 
-func (s status) MarshalText() ([]byte, error) { return []byte(strconv.Itoa(int(s))), nil }
+// status can be written but not read.
+type status int
 
-func (s *status) UnmarshalText(text []byte) error {
-	n, err := strconv.Atoi(string(text))
-	*s = status(n)
+func (status) MarshalJSON() ([]byte, error) { return []byte(`"paid"`), nil }
+
+func TestEncode_WriteOnlyTypeInInterface(t *testing.T) {
+	type order struct {
+		Status status
+		Total  writeOnly
+	}
+	survives(t, map[string]any{"order": order{1, writeOnly{995}}},
+		map[string]any{"order": map[string]any{"Status": "paid", "Total": map[string]any{"cents": 995.0}}})
+}
+
+// set is written in the random order of its map.
+type set struct{ members map[int]bool }
+
+func (s set) MarshalJSON() ([]byte, error) { return json.Marshal(slices.Collect(maps.Keys(s.members))) }
+
+func (s *set) UnmarshalJSON(data []byte) error {
+	var members []int
+	err := json.Unmarshal(data, &members)
+	s.members = map[int]bool{}
+	for _, member := range members {
+		s.members[member] = true
+	}
 	return err
 }
 
-// A method that is promoted from an embedded field writes that field alone.
-func TestEncode_PromotedMarshaler(t *testing.T) {
-	type stamped struct {
-		stamp
-		Cents int
+func TestEncode_MarshalerWithoutFixedOrder(t *testing.T) {
+	s := set{map[int]bool{}}
+	for i := range 100 {
+		s.members[i] = true
 	}
-	type withStatus struct {
-		status
-		Cents int
-	}
-	type tagged struct {
-		time.Time `json:"-"`
-		Cents     int
-	}
-	noon := time.Date(2025, 1, 2, 12, 0, 0, 0, time.UTC)
+	unchanged(t, s)
+}
 
-	refused(t, stamped{stamp{noon}, 4711}, ".Cents")
-	refused(t, map[string]stamped{"a": {stamp{noon}, 4711}}, ".Cents")
-	refused(t, withStatus{1, 4711}, ".Cents")
-	refused(t, tagged{noon, 4711}, ".Cents")
+func TestEncode_LeavesOutUnexportedFields(t *testing.T) {
+	t.Run("like oauth2.Token", func(t *testing.T) {
+		type token struct {
+			AccessToken string
+			raw         any
+			expiryDelta time.Duration
+		}
+		survives(t, &token{"t", map[string]any{"scope": "pay"}, time.Second}, &token{AccessToken: "t"})
+	})
 
-	unchanged(t, struct{ stamp }{stamp{noon}})
-	unchanged(t, struct{ status }{1})
+	t.Run("like an output of the AWS SDK", func(t *testing.T) {
+		type metadata struct{ values map[any]any }
+		type output struct {
+			MessageID      string
+			ResultMetadata metadata
+		}
+		survives(t, &output{"m", metadata{map[any]any{"attempts": 1}}}, &output{MessageID: "m"})
+	})
+
+	t.Run("like an entity of ent", func(t *testing.T) {
+		type pet struct {
+			Name     string
+			userPets *int
+		}
+		type edges struct {
+			Pets        []*pet `json:"pets,omitempty"`
+			loadedTypes [1]bool
+		}
+		type user struct{ Edges edges }
+		survives(t, &user{edges{[]*pet{{"Rex", new(int)}}, [1]bool{true}}}, &user{edges{Pets: []*pet{{Name: "Rex"}}}})
+	})
+}
+
+func TestEncode_CycleThroughShadowedField(t *testing.T) {
+	type Node struct{ Parent any }
+	type view struct {
+		*Node
+		Parent string
+	}
+	v := view{new(Node), "root"}
+	v.Node.Parent = &v
+	survives(t, v, view{Parent: "root"})
 }
 
 // event decodes itself in the usual way, which a json.Decoder's UseNumber does not reach.
@@ -204,7 +239,6 @@ func (e *event) UnmarshalJSON(data []byte) error {
 func TestEncode_OwnUnmarshaler(t *testing.T) {
 	refused(t, event{Data: 700000000000004711}, "loses digits")
 	refused(t, event{Data: []int64{700000000000004711}}, "loses digits")
-	refused(t, event{version: 4711}, ".version")
 
 	survives(t, event{map[string]int{"id": 7}, 1}, event{map[string]any{"id": 7.0}, 1})
 }
@@ -243,6 +277,8 @@ func TestCheck_RefusesTypes(t *testing.T) {
 		"no field":         Check[*money](),
 		"field of a field": Check[*struct{ Total money }](),
 		"in a list":        Check[map[string][]money](),
+		"hidden decimal":   Check[struct{ amount *big.Rat }](),
+		"hidden set":       Check[struct{ members map[string]struct{} }](),
 		"float keys":       Check[map[float64]int](),
 		"error":            Check[struct{ Err error }](),
 	} {
@@ -279,4 +315,39 @@ func TestCheck_VisitsEachTypeOnce(t *testing.T) {
 	if allocs := testing.AllocsPerRun(10, func() { _ = Check[layer0]() }); allocs > 0 {
 		t.Errorf("a repeated check allocates %v times", allocs)
 	}
+}
+
+// BenchmarkEncode reports the cost of Encode as a multiple of json.Marshal and json.Unmarshal alone.
+func BenchmarkEncode(b *testing.B) {
+	type object map[string]any // as gin.H
+	type row struct {
+		ID   int
+		Name string
+		Paid time.Time
+	}
+	var objects []object
+	var rows []*row
+	for i := range 5000 {
+		objects = append(objects, object{"id": i, "name": "lamp", "price": 9.95, "tags": []string{"new"}})
+		rows = append(rows, &row{i, "lamp", time.Now()})
+	}
+
+	b.Run("maps in a map", func(b *testing.B) { benchmarkEncode(b, object{"rows": objects}) })
+	b.Run("structs in a map", func(b *testing.B) { benchmarkEncode(b, object{"rows": rows}) })
+	b.Run("structs", func(b *testing.B) { benchmarkEncode(b, rows) })
+}
+
+func benchmarkEncode[T any](b *testing.B, value T) {
+	var plain time.Duration
+	for b.Loop() {
+		start := time.Now()
+		data, marshalErr := json.Marshal(value)
+		unmarshalErr := json.Unmarshal(data, new(T))
+		plain += time.Since(start)
+
+		if _, _, err := Encode(value); errors.Join(marshalErr, unmarshalErr, err) != nil {
+			b.Fatal(marshalErr, unmarshalErr, err)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed()-plain)/float64(plain), "x-json")
 }

@@ -11,27 +11,25 @@ import (
 )
 
 var (
-	jsonMarshaler = reflect.TypeFor[json.Marshaler]()
-	textMarshaler = reflect.TypeFor[encoding.TextMarshaler]()
+	jsonMarshaler   = reflect.TypeFor[json.Marshaler]()
+	jsonUnmarshaler = reflect.TypeFor[json.Unmarshaler]()
+	textMarshaler   = reflect.TypeFor[encoding.TextMarshaler]()
+	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
 )
 
-// typeInfo is what is known about a type and all the types that it refers to.
-type typeInfo struct {
-	err          error // why JSON cannot carry the type, or nil
-	hasInterface bool  // a value may hold an interface
-}
+var typeErrors sync.Map // reflect.Type to error, which may be nil
 
-var typeInfos sync.Map // reflect.Type to typeInfo
-
-func infoOf(t reflect.Type) typeInfo {
-	if info, ok := typeInfos.Load(t); ok {
-		return info.(typeInfo)
+// checkType returns why JSON cannot carry t or a type that it refers to, or nil.
+func checkType(t reflect.Type) error {
+	if known, ok := typeErrors.Load(t); ok {
+		err, _ := known.(error)
+		return err
 	}
 
 	w := typeWalker{seen: map[position]bool{}}
 	w.walk(position{t: t})
-	typeInfos.Store(t, w.typeInfo)
-	return w.typeInfo
+	typeErrors.Store(t, w.err)
+	return w.err
 }
 
 // position is a type and the way in which a value contains it.
@@ -44,13 +42,13 @@ type position struct {
 
 // typeWalker visits each position once, so types that refer to each other cost linear time.
 type typeWalker struct {
-	typeInfo
+	err  error
 	seen map[position]bool
 }
 
 func (w *typeWalker) walk(p position) {
 	t := p.t
-	if w.seen[p] || marshals(t) || marshals(reflect.PointerTo(t)) {
+	if w.seen[p] || shapeOf(t).marshals || shapeOf(t).pointerMarshals {
 		return
 	}
 	w.seen[p] = true
@@ -59,7 +57,6 @@ func (w *typeWalker) walk(p position) {
 	case reflect.Chan, reflect.Func, reflect.Complex64, reflect.Complex128, reflect.UnsafePointer:
 		w.reject(p, "")
 	case reflect.Interface:
-		w.hasInterface = true
 		if t.NumMethod() > 0 {
 			w.reject(p, ", which is an interface with methods")
 		}
@@ -80,18 +77,15 @@ func (w *typeWalker) walk(p position) {
 }
 
 func (w *typeWalker) walkFields(p position) {
-	stored, hidden := 0, 0
-	for _, f := range fieldsOf(p.t) {
-		if f.hidden {
-			hidden++
-			continue
+	s := shapeOf(p.t)
+	for _, f := range s.fields {
+		if !f.hidden {
+			w.walk(position{t: f.Type, inStruct: true, mayBeNil: p.mayBeNil, omitted: p.omitted || isOmittedWhenEmpty(f)})
 		}
-		stored++
-		w.walk(position{t: f.Type, inStruct: true, mayBeNil: p.mayBeNil, omitted: p.omitted || isOmittedWhenEmpty(f)})
 	}
 
 	// A field that may be nil does no harm until it is set, and Encode notices that.
-	if stored == 0 && hidden > 0 && !p.mayBeNil {
+	if s.isOpaque && !p.mayBeNil {
 		w.reject(p, ", which exports no field")
 	}
 }
@@ -109,14 +103,63 @@ type field struct {
 	hidden bool // JSON does not see it
 }
 
-var structFields sync.Map // reflect.Type to []field
+// shape is what JSON sees of one type.
+type shape struct {
+	marshals, pointerMarshals bool // the type, or a pointer to it, has a method that writes it
+	unmarshals                bool // a pointer to it has a method that reads it
+	hasNestedParts            bool // it has fields, or elements that have parts
+
+	fields   []field // of a struct
+	isOpaque bool    // it is a struct that exports no field, and hides numbers or strings
+}
+
+var shapes sync.Map // reflect.Type to *shape
+
+func shapeOf(t reflect.Type) *shape {
+	if s, ok := shapes.Load(t); ok {
+		return s.(*shape)
+	}
+
+	pointer := reflect.PointerTo(t)
+	s := &shape{
+		marshals:        marshals(t),
+		pointerMarshals: marshals(pointer),
+		unmarshals:      pointer.Implements(jsonUnmarshaler) || pointer.Implements(textUnmarshaler),
+	}
+	switch t.Kind() {
+	case reflect.Struct:
+		s.fields, s.hasNestedParts = fieldsOf(t), true
+		exportsField := slices.ContainsFunc(s.fields, func(f field) bool { return !f.hidden })
+		s.isOpaque = !exportsField && holdsNumbersOrStrings(t, map[reflect.Type]bool{})
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		s.hasNestedParts = hasParts(t.Elem().Kind())
+	}
+	shapes.Store(t, s)
+	return s
+}
+
+// holdsNumbersOrStrings reports whether t is or contains such a type. What interfaces hold is
+// unknown and does not count, and neither do their names in a map of metadata.
+func holdsNumbersOrStrings(t reflect.Type, seen map[reflect.Type]bool) bool {
+	if seen[t] {
+		return false
+	}
+	seen[t] = true
+
+	switch kind := t.Kind(); kind {
+	case reflect.Struct:
+		return slices.ContainsFunc(fieldsOf(t), func(f field) bool { return holdsNumbersOrStrings(f.Type, seen) })
+	case reflect.Pointer, reflect.Slice, reflect.Array:
+		return holdsNumbersOrStrings(t.Elem(), seen)
+	case reflect.Map:
+		return t.Elem().Kind() != reflect.Interface && (holdsNumbersOrStrings(t.Key(), seen) || holdsNumbersOrStrings(t.Elem(), seen))
+	default:
+		return kind == reflect.String || (kind >= reflect.Int && kind <= reflect.Complex128)
+	}
+}
 
 // fieldsOf returns the fields of t, without those that are tagged `json:"-"` or hold no data.
 func fieldsOf(t reflect.Type) []field {
-	if fields, ok := structFields.Load(t); ok {
-		return fields.([]field)
-	}
-
 	var fields []field
 	for i := range t.NumField() {
 		f := t.Field(i)
@@ -125,7 +168,6 @@ func fieldsOf(t reflect.Type) []field {
 		}
 		fields = append(fields, field{f, !f.IsExported() && !embedsStruct(f)})
 	}
-	structFields.Store(t, fields)
 	return fields
 }
 
@@ -135,7 +177,7 @@ var syncTypes = []reflect.Type{
 
 // isBookkeeping reports whether f, a field of owner, holds nothing that a program reads as data.
 func isBookkeeping(owner reflect.Type, f reflect.StructField) bool {
-	if !f.IsExported() && f.Type.Size() == 0 || slices.Contains(syncTypes, withoutPointer(f.Type)) {
+	if (!f.IsExported() && f.Type.Size() == 0) || slices.Contains(syncTypes, withoutPointer(f.Type)) {
 		return true
 	}
 

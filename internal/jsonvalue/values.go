@@ -1,0 +1,148 @@
+package jsonvalue
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"math/big"
+	"reflect"
+	"slices"
+)
+
+// checkOpaque returns an error if v has an opaque struct that is set. Check cannot know that of one
+// behind a pointer or in an interface.
+func checkOpaque(v reflect.Value) (err error) {
+	walkValue(v, func(v reflect.Value, s *shape, inInterface bool) (descend bool) {
+		writesItself := s.marshals || (s.pointerMarshals && v.CanAddr())
+
+		// The contents of an interface come back in generic types, and need no method to read them.
+		survives := writesItself && (inInterface || s.unmarshals)
+		isSet := func(f field) bool { return !isEmpty(v.Field(f.Index[0])) }
+		if s.isOpaque && !survives && slices.ContainsFunc(s.fields, isSet) {
+			err = fmt.Errorf("JSON cannot carry type %v, which exports no field; give it MarshalJSON and UnmarshalJSON", v.Type())
+		}
+		return err == nil && !writesItself
+	})
+	return err
+}
+
+func isEmpty(v reflect.Value) bool {
+	if v.Kind() == reflect.Slice || v.Kind() == reflect.Map {
+		return v.Len() == 0
+	}
+	return v.IsZero()
+}
+
+var errLostDigits = errors.New("an integer in an interface becomes a float64, which loses digits; use a typed field or a string")
+
+// checkDigits returns an error if an interface in v, which was decoded from data, holds an integer
+// that has been rounded.
+func checkDigits(v reflect.Value, data []byte) error {
+	// A float64 holds every integer below 2^53, so most values need no second look at the JSON.
+	large := map[float64]bool{}
+	walkValue(v, func(v reflect.Value, _ *shape, inInterface bool) (descend bool) {
+		if inInterface && v.CanFloat() && math.Abs(v.Float()) >= 1<<53 {
+			large[v.Float()] = true
+		}
+		return true
+	})
+	if len(large) == 0 {
+		return nil
+	}
+
+	tokens := json.NewDecoder(bytes.NewReader(data))
+	tokens.UseNumber()
+	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
+		number, _ := token.(json.Number)
+		if integer, ok := new(big.Int).SetString(string(number), 10); ok {
+			if nearest, accuracy := integer.Float64(); accuracy != big.Exact && large[nearest] {
+				return errLostDigits
+			}
+		}
+	}
+	return nil
+}
+
+// A visitor is called for a value of shape s, and reports whether to visit its parts too.
+type visitor func(v reflect.Value, s *shape, inInterface bool) (descend bool)
+
+// walkValue visits v and the parts of it that JSON sees. It leaves out those that are of no interest:
+// strings, booleans, and numbers other than a float64 in an interface.
+func walkValue(v reflect.Value, visit visitor) {
+	w := valueWalker{visit: visit, seen: map[reference]bool{}}
+	w.walk(v, false)
+}
+
+type valueWalker struct {
+	visit visitor
+
+	// A value that JSON can write may still have a cycle, through a field that another one shadows.
+	seen map[reference]bool
+}
+
+type reference struct {
+	t           reflect.Type
+	address     uintptr
+	inInterface bool
+}
+
+func (w *valueWalker) walk(v reflect.Value, inInterface bool) {
+	if v.Kind() == reflect.Interface {
+		v, inInterface = v.Elem(), true
+	}
+	isLooseFloat := inInterface && v.Kind() == reflect.Float64
+	if !hasParts(v.Kind()) && !isLooseFloat {
+		return
+	}
+	s := shapeOf(v.Type())
+	if !w.visit(v, s, inInterface) || !s.hasNestedParts {
+		return
+	}
+
+	switch v.Kind() {
+	case reflect.Pointer:
+		if r := (reference{v.Type(), v.Pointer(), inInterface}); !w.seen[r] {
+			w.seen[r] = true
+			w.walk(v.Elem(), inInterface)
+		}
+	case reflect.Struct:
+		for _, f := range s.fields {
+			if !f.hidden {
+				w.walk(v.Field(f.Index[0]), inInterface)
+			}
+		}
+	case reflect.Slice, reflect.Array:
+		for i := range v.Len() {
+			w.walk(v.Index(i), inInterface)
+		}
+	case reflect.Map:
+		w.walkMap(v, inInterface)
+	}
+}
+
+func (w *valueWalker) walkMap(v reflect.Value, inInterface bool) {
+	// Reflection would allocate a copy of each element of the most common map.
+	if v.Type().ConvertibleTo(genericMap) && v.CanInterface() {
+		for _, element := range v.Convert(genericMap).Interface().(map[string]any) {
+			w.walk(reflect.ValueOf(element), true)
+		}
+		return
+	}
+
+	for elements := v.MapRange(); elements.Next(); {
+		w.walk(elements.Value(), inInterface)
+	}
+}
+
+var genericMap = reflect.TypeFor[map[string]any]()
+
+func hasParts(kind reflect.Kind) bool {
+	switch kind {
+	case reflect.Pointer, reflect.Interface, reflect.Struct, reflect.Slice, reflect.Array, reflect.Map:
+		return true
+	default:
+		return false
+	}
+}
