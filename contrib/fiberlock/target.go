@@ -32,23 +32,14 @@ func findTarget(c fiber.Ctx) target {
 		return target{kind: endpointTarget, pattern: current.pattern}
 	}
 
-	isFollowed := !current.endsWithLock
-	for _, next := range index.candidates(c.Method(), c.Path(), current.position) {
-		if isFollowed && !next.isEndpoint {
-			continue
-		}
-
-		values, matches := next.match(c.Path())
-		if matches && next.isEndpoint {
-			return target{kind: endpointTarget, pattern: next.pattern, names: next.route.Params, values: values}
-		}
-		isFollowed = isFollowed || matches
-	}
-
-	if isFollowed {
+	switch next := index.lookAhead(c, current); {
+	case next.endpoint != nil:
+		return target{kind: endpointTarget, pattern: next.endpoint.pattern, names: next.endpoint.route.Params, values: next.values}
+	case next.hasMiddleware || !current.endsWithLock:
 		return target{kind: middlewareTarget, pattern: strings.TrimSuffix(current.pattern, "/") + "/*"}
+	default:
+		return target{kind: noTarget}
 	}
-	return target{kind: noTarget}
 }
 
 // param returns the value that the handler will get from c.Params(name).
