@@ -57,11 +57,6 @@ func Invalid(text string, cause error) *KeyError {
 	return &KeyError{Reason: BadKey, Text: text, Cause: cause}
 }
 
-// Malformed returns the error for a value that cannot be parsed or has the wrong type.
-func Malformed(what string, cause error) *KeyError {
-	return &KeyError{Reason: BadKey, Text: what + " is malformed or of the wrong type", Cause: cause}
-}
-
 // TooLargeBody returns the error for a body of more than limit bytes.
 func TooLargeBody(limit int64, cause error) *KeyError {
 	return &KeyError{Reason: TooLarge, Text: fmt.Sprintf("the body is larger than %d bytes", limit), Cause: cause}
