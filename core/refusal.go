@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/latchkit/latchkit/core/driver"
 )
 
 // A waiter may have to give up without a reply of its own, because it slept in the local queue or
@@ -14,7 +16,8 @@ import (
 // before a waiter that gives up is told that the backend is unavailable.
 const replyTimeout = 100 * time.Millisecond
 
-var errNoReply = fmt.Errorf("%w: it has not replied yet", ErrUnavailable)
+// errNoReply is no evidence of an outage: the call that is in flight may still be granted.
+var errNoReply = fmt.Errorf("%w: it has not replied yet", driver.ErrInconclusive)
 
 // obstacleLocked returns the reason why the waiter does not have the key. It is the only place that
 // decides between "busy" and "unavailable" without a reply. It returns:
