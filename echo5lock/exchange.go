@@ -93,6 +93,18 @@ func (x *exchange) Detach() {
 	x.c.SetResponse(x.outerWriter)
 }
 
+// Pass implements [web.Passer].
+func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
+	x.c.SetRequest(r)
+	defer func() {
+		if !x.isRecycled() {
+			web.CopyBack(x.outer, x.c.Request())
+			x.c.SetRequest(x.outer)
+		}
+	}()
+	x.err = x.next(x.c)
+}
+
 // isRecycled reports whether a timeout middleware has let echo reuse the context.
 func (x *exchange) isRecycled() bool {
 	return web.HasTimedOutWithin("github.com/labstack/echo", x.outerWriter, x.outer) ||

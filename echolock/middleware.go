@@ -80,7 +80,7 @@ func (m *middleware) serve(c echo.Context, next echo.HandlerFunc) error {
 
 // refuse responds to a rejected request, or returns the error for it.
 func (m *middleware) refuse(c echo.Context, rejection *admit.Rejection) error {
-	if web.Replay(c.Response(), c.Request(), rejection) {
+	if m.WriteReplay(c.Response(), c.Request(), rejection) {
 		return nil
 	}
 

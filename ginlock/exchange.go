@@ -108,6 +108,18 @@ func (x *exchange) Detach() {
 	}
 }
 
+// Pass implements [web.Passer].
+func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
+	x.c.Request = r
+	defer func() {
+		if !x.isRecycled() {
+			web.CopyBack(x.outer, x.c.Request)
+			x.c.Request = x.outer
+		}
+	}()
+	x.c.Next()
+}
+
 func (x *exchange) isRecycled() bool {
 	return web.IsRecycled(x.outer, func() *http.Request { return x.c.Request })
 }

@@ -48,6 +48,12 @@ func newMiddleware(key KeyFunc, opts []Option) *middleware {
 	for _, o := range opts {
 		o(m)
 	}
+
+	// The default fingerprint needs the body even if an outer middleware has bound it, or the key
+	// function is about to.
+	if m.Replay > 0 && m.Fingerprint == web.DefaultFingerprint {
+		m.key = web.Prepared(m.key, bufferBody)
+	}
 	return m
 }
 
@@ -65,7 +71,7 @@ func (m *middleware) handle(c *gin.Context) {
 // refuse responds to a rejected request. It also adds a server error to c.Errors, for logging.
 func (m *middleware) refuse(c *gin.Context, rejection *admit.Rejection) {
 	c.Abort()
-	if web.Replay(c.Writer, c.Request, rejection) {
+	if m.WriteReplay(c.Writer, c.Request, rejection) {
 		return
 	}
 

@@ -1,6 +1,13 @@
 package ginlock
 
-import "github.com/latchkit/latchkit/internal/admit/web"
+import (
+	"errors"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web"
+)
 
 // keyFuncs are the user's functions that read a request.
 type keyFuncs struct {
@@ -8,18 +15,22 @@ type keyFuncs struct {
 	fingerprint KeyFunc // nil without WithFingerprint
 }
 
-func (x *exchange) Key() (string, error) {
-	// The default fingerprint needs the body even if an outer middleware has bound it, or the key
-	// function is about to.
-	if x.Replay > 0 && x.Fingerprint == web.DefaultFingerprint {
+func (x *exchange) Key() (string, error) { return x.key(x.c) }
+
+func (x *exchange) FingerprintValue() (string, error) {
+	value, err := x.fingerprint(x.c)
+	if errors.Is(err, admit.ErrNoKey) { // the default fingerprint takes its place
 		if err := restoreBody(x.c); err != nil {
 			return "", err
 		}
-		if err := web.BufferBody(x.c.Request); err != nil {
-			return "", err
-		}
 	}
-	return x.key(x.c)
+	return value, err
 }
 
-func (x *exchange) FingerprintValue() (string, error) { return x.fingerprint(x.c) }
+// bufferBody keeps the body readable for the default fingerprint.
+func bufferBody(c *gin.Context) error {
+	if err := restoreBody(c); err != nil {
+		return err
+	}
+	return web.BufferBody(c.Request)
+}

@@ -21,36 +21,34 @@ import (
 
 // The suite that all adapters share, for unary calls and for both ways of locking a stream.
 func TestAdapterSuite(t *testing.T) {
-	byField := grpclock.Named("order", byOrder)
-	byMetadata := grpclock.Named("order", grpclock.Metadata("order-id"))
-	t.Run("unary", func(t *testing.T) {
-		adaptertest.Run(t, adaptertest.Adapter{Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
-			shop := startSuiteShop(t, s, byField)
-			return func(ctx context.Context, op, id string) adaptertest.Result {
-				text, replayed, err := shop.callForText(ctx, operations[op], order(id))
-				got := toResult(err)
-				got.Text, got.Replayed = text, replayed
-				return got
-			}
-		}})
-	})
-	t.Run("stream by its first message", func(t *testing.T) {
-		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
-			shop := startSuiteShop(t, s, byField)
-			return func(ctx context.Context, op, id string) adaptertest.Result {
-				return toResult(waitForEnd(shop.openStream(ctx, streams[op], order(id))))
-			}
-		}})
-	})
-	t.Run("stream by its metadata", func(t *testing.T) {
-		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
-			shop := startSuiteShop(t, s, byMetadata)
-			return func(ctx context.Context, op, id string) adaptertest.Result {
-				ctx = metadata.AppendToOutgoingContext(ctx, "order-id", id)
-				return toResult(waitForEnd(shop.openStream(ctx, streams[op], `{}`)))
-			}
-		}})
-	})
+	for name, adapter := range suiteAdapters {
+		t.Run(name, func(t *testing.T) { adaptertest.Run(t, adapter) })
+	}
+}
+
+var suiteAdapters = map[string]adaptertest.Adapter{
+	"unary": {Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
+		shop := startSuiteShop(t, s, grpclock.Named("order", byOrder))
+		return func(ctx context.Context, op, id string) adaptertest.Result {
+			text, replayed, err := shop.callForText(ctx, operations[op], order(id))
+			got := toResult(err)
+			got.Text, got.Replayed = text, replayed
+			return got
+		}
+	}},
+	"stream by its first message": {Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
+		shop := startSuiteShop(t, s, grpclock.Named("order", byOrder))
+		return func(ctx context.Context, op, id string) adaptertest.Result {
+			return toResult(waitForEnd(shop.openStream(ctx, streams[op], order(id))))
+		}
+	}},
+	"stream by its metadata": {Streams: true, Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
+		shop := startSuiteShop(t, s, grpclock.Named("order", grpclock.Metadata("order-id")))
+		return func(ctx context.Context, op, id string) adaptertest.Result {
+			ctx = metadata.AppendToOutgoingContext(ctx, "order-id", id)
+			return toResult(waitForEnd(shop.openStream(ctx, streams[op], `{}`)))
+		}
+	}},
 }
 
 var (
@@ -86,6 +84,12 @@ func startSuiteShop(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *
 	}
 	if o.Locker != nil {
 		opts = append(opts, grpclock.WithLocker(o.Locker))
+	}
+	if o.FailOpen {
+		opts = append(opts, grpclock.WithFailOpen())
+	}
+	if o.OptionalKey {
+		key = grpclock.Optional(key)
 	}
 	if o.PerRoute {
 		opts = append(opts, grpclock.WithPerMethod())

@@ -34,3 +34,9 @@ func (x *exchange) Accepts(error) (accepted, ok bool) {
 func (x *exchange) Render(error) {}
 
 func (x *exchange) Detach() { web.CopyBack(x.outer, x.inner) }
+
+// Pass implements [web.Passer].
+func (x *exchange) Pass(w http.ResponseWriter, r *http.Request) {
+	defer web.CopyBack(x.outer, r)
+	x.next.ServeHTTP(w, r)
+}

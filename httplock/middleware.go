@@ -49,7 +49,7 @@ func (c *config) wrap(next http.Handler) http.Handler {
 
 // refuse responds to a rejected request.
 func (c *config) refuse(w http.ResponseWriter, r *http.Request, rejection *admit.Rejection) {
-	if web.Replay(w, r, rejection) {
+	if c.WriteReplay(w, r, rejection) {
 		return
 	}
 

@@ -17,36 +17,36 @@ import (
 
 // The suite that all adapters share. Each way of locking a call uses another protocol.
 func TestAdapterSuite(t *testing.T) {
-	t.Run("unary", func(t *testing.T) {
-		adaptertest.Run(t, adaptertest.Adapter{Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
-			s := startSuiteShop(t, service, byOrder)
-			return func(ctx context.Context, op, id string) adaptertest.Result {
-				resp, err := s.client("/shop.Orders/"+op).CallUnary(ctx, newRequest(id))
-				if err != nil {
-					return toResult(err)
-				}
-				return adaptertest.Result{Text: resp.Msg.Value, Replayed: resp.Header().Get("Idempotency-Replayed") == "true"}
+	for name, adapter := range suiteAdapters {
+		t.Run(name, func(t *testing.T) { adaptertest.Run(t, adapter) })
+	}
+}
+
+var suiteAdapters = map[string]adaptertest.Adapter{
+	"unary": {Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
+		s := startSuiteShop(t, service, byOrder)
+		return func(ctx context.Context, op, id string) adaptertest.Result {
+			resp, err := s.client("/shop.Orders/"+op).CallUnary(ctx, newRequest(id))
+			if err != nil {
+				return toResult(err)
 			}
-		}})
-	})
-	t.Run("stream by its first message", func(t *testing.T) {
-		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
-			s := startSuiteShop(t, service, byOrder)
-			return func(ctx context.Context, op, id string) adaptertest.Result {
-				return toResult(upload(s.client("/shop.Uploads/"+op, connect.WithGRPC()).CallClientStream(ctx), id))
-			}
-		}})
-	})
-	t.Run("stream by its header", func(t *testing.T) {
-		adaptertest.Run(t, adaptertest.Adapter{Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
-			s := startSuiteShop(t, service, connectlock.Named("order", connectlock.Header("Order-Id")))
-			return func(ctx context.Context, op, id string) adaptertest.Result {
-				stream := s.client("/shop.Uploads/"+op, connect.WithGRPCWeb()).CallClientStream(ctx)
-				stream.RequestHeader().Set("Order-Id", id)
-				return toResult(upload(stream, ""))
-			}
-		}})
-	})
+			return adaptertest.Result{Text: resp.Msg.Value, Replayed: resp.Header().Get("Idempotency-Replayed") == "true"}
+		}
+	}},
+	"stream by its first message": {Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
+		s := startSuiteShop(t, service, byOrder)
+		return func(ctx context.Context, op, id string) adaptertest.Result {
+			return toResult(upload(s.client("/shop.Uploads/"+op, connect.WithGRPC()).CallClientStream(ctx), id))
+		}
+	}},
+	"stream by its header": {Streams: true, Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
+		s := startSuiteShop(t, service, connectlock.Named("order", connectlock.Header("Order-Id")))
+		return func(ctx context.Context, op, id string) adaptertest.Result {
+			stream := s.client("/shop.Uploads/"+op, connect.WithGRPCWeb()).CallClientStream(ctx)
+			stream.RequestHeader().Set("Order-Id", id)
+			return toResult(upload(stream, ""))
+		}
+	}},
 }
 
 // Importing the adapter links no other framework.
@@ -67,6 +67,12 @@ func startSuiteShop(t *testing.T, service adaptertest.Service, key connectlock.K
 	}
 	if o.Locker != nil {
 		opts = append(opts, connectlock.WithLocker(o.Locker))
+	}
+	if o.FailOpen {
+		opts = append(opts, connectlock.WithFailOpen())
+	}
+	if o.OptionalKey {
+		key = connectlock.Optional(key)
 	}
 	if o.PerRoute {
 		opts = append(opts, connectlock.WithPerMethod())

@@ -1,11 +1,13 @@
 package fiberlock
 
 import (
+	"errors"
 	"log/slog"
 	"net/http"
 
 	"github.com/gofiber/fiber/v3"
 
+	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/web"
 )
 
@@ -53,7 +55,15 @@ func (x *exchange) Key() (string, error) {
 	return key, err
 }
 
-func (x *exchange) FingerprintValue() (string, error) { return x.request.call(x.fingerprint) }
+func (x *exchange) FingerprintValue() (string, error) {
+	value, err := x.request.call(x.fingerprint)
+	if errors.Is(err, admit.ErrNoKey) { // the default fingerprint takes its place
+		if err := x.request.loadWholeBody(); err != nil {
+			return "", err
+		}
+	}
+	return value, err
+}
 
 func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 	x.rec = rec
@@ -150,4 +160,14 @@ func (x *exchange) Detach() {
 	if !x.stillRunning && x.requestContext().Err() == nil {
 		x.c.SetContext(x.request.Context())
 	}
+}
+
+// Pass implements [web.Passer].
+func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
+	x.request.restoreStream()
+	x.c.SetContext(r.Context())
+	defer x.Detach()
+
+	x.err = x.c.Next()
+	x.stillRunning = x.hasInnerTimeoutFired()
 }

@@ -24,6 +24,9 @@ func field(what string, read web.Value[*http.Request], names ...string) web.Valu
 	return func(c fiber.Ctx) (string, error) {
 		r := requestOf(c)
 		value, err := r.readBody(read)
+		if admit.IsAbsent(err) {
+			return "", admit.MissingHere(what, r.valuesOf(names))
+		}
 		if err != nil {
 			return "", err
 		}
@@ -120,15 +123,16 @@ func cookie(name string) web.Value[fiber.Ctx] {
 	what := "cookie " + strconv.Quote(name)
 	return func(c fiber.Ctx) (string, error) {
 		values := []string{string(c.Request().Header.Cookie(name))}
-		if values[0] == "" {
-			return "", admit.Missing(what)
-		}
 
 		// Bind takes the last one, in any letter case.
 		for key, value := range c.Request().Header.Cookies() {
 			if strings.EqualFold(utils.UnsafeString(key), name) {
 				values = append(values, string(value))
 			}
+		}
+
+		if values[0] == "" {
+			return "", admit.MissingHere(what, values)
 		}
 		return admit.Only(what, values...)
 	}

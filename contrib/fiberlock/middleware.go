@@ -83,7 +83,7 @@ func (x *exchange) refuse(rejection *admit.Rejection) error {
 		c.Response().SetConnectionClose() // fasthttp would take the unread body for the next request
 	}
 
-	if web.Replay(w, x.request.Request, rejection) {
+	if x.WriteReplay(w, x.request.Request, rejection) {
 		return nil
 	}
 

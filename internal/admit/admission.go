@@ -27,8 +27,10 @@ type Admission struct {
 	leases     [2]*core.Lease     // for the two keys of Guard.keys; nil where no lock was needed
 	cancel     context.CancelFunc // ends a detached context; nil if ctx is not detached
 	submission *submissionState   // nil without Replay or SubmissionKeep
+	bypass     *bypass            // nil unless the request has no key or has failed open
 
-	rejected    atomic.Bool // see MarkRejected
+	marks       atomic.Uint32 // see MarkFailed and MarkDone
+	rejected    atomic.Bool   // see MarkRejected
 	isAbandoned bool
 	outcome     Outcome
 }
@@ -76,7 +78,7 @@ func RequestContext(ctx context.Context) context.Context {
 // Context returns the context for the handler. It ends with the leases. If no lock was needed and
 // the handler is not detached, it is the request's own context.
 func (a *Admission) Context() context.Context {
-	if a.submission == nil && a.cancel == nil && a.leases == [2]*core.Lease{} {
+	if a.submission == nil && a.cancel == nil && a.bypass == nil && a.leases == [2]*core.Lease{} {
 		return a.outer
 	}
 	return (*admissionContext)(a)
@@ -191,13 +193,16 @@ func (a *Admission) Release() {
 		defer a.cancel()
 	}
 
-	switch {
-	case a.outcome == Failure:
+	// Only a result that is not nil is still stored after the lease was lost.
+	switch outcome, isDone := a.markedOutcome(); {
+	case outcome == Failure:
 		a.releaseLeases(nil, 0)
+	case a.guard.Replay == 0 && isDone && a.guard.Cooldown >= minResultKeep:
+		a.releaseLeases([]byte{}, a.guard.Cooldown)
 	case a.guard.Replay == 0:
 		a.releaseLeases(nil, a.guard.Cooldown)
-	case a.outcome == SuccessWithoutResponse:
-		a.store([]byte{}) // only a result that is not nil is still stored after the lease was lost
+	case outcome == SuccessWithoutResponse:
+		a.store([]byte{})
 	default:
 		a.store(a.submission.response)
 	}
@@ -233,7 +238,7 @@ func (a *Admission) store(response []byte) {
 // releaseLeases frees the second key, then keeps the first for keep or frees it too. The order
 // matters because a waiter for the first key needs the second next.
 func (a *Admission) releaseLeases(response []byte, keep time.Duration) {
-	if err := a.leases[1].Release(a.outer); errors.Is(err, core.ErrLost) {
+	if err := a.leases[1].Release(a.outer); errors.Is(err, core.ErrLost) && a.marks.Load()&markDone == 0 {
 		keep = 0 // another request may have changed the resource meanwhile
 	}
 

@@ -35,6 +35,8 @@ type Guard struct {
 	RetryAfter time.Duration
 	// RefuseDegraded rejects requests whose lock only a fallback could grant.
 	RefuseDegraded bool
+
+	failedOpen *outageCounter // nil without EnableFailOpen
 }
 
 // Request is what a Guard needs to know about a request.
@@ -74,7 +76,7 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 	if err == nil && second != "" {
 		err = a.acquire(1, second, "", !r.OverBudget)
 	}
-	if err != nil {
+	if err != nil && !a.tryFailOpen(cmp.Or(second, first), err) {
 		waitEnded := a.ctx.Err() != nil && errors.Is(err, a.ctx.Err())
 		a.Release()
 		return nil, g.rejectAcquire(ctx, r, err, waitEnded)

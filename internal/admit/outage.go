@@ -9,18 +9,21 @@ import (
 // the log.
 const outageLogInterval = 10 * time.Second
 
+// outageHint is what an operator should check in an outage.
+const outageHint = "check that Redis is up, reachable, writable and not full"
+
 // The counters are shared by the whole process, because they concern the backend and not one
 // middleware. denials counts the requests for which it refused the credentials or permissions.
 var outages, denials outageCounter
 
-// outageCounter counts requests that were rejected because no lock could be taken.
+// outageCounter counts requests for which no lock could be taken.
 type outageCounter struct {
 	mu       sync.Mutex
 	logged   time.Time
 	rejected int // since logged
 }
 
-// count records one rejection. It returns the number of rejections to log, or 0 if it is too early
+// count records one request. It returns the number of requests to log, or 0 if it is too early
 // for another line.
 func (c *outageCounter) count(now time.Time) (n int) {
 	c.mu.Lock()

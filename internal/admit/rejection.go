@@ -131,7 +131,7 @@ func (r *Rejection) outageHint() string {
 	case errors.Is(r.Err, core.ErrClosed):
 		return "the locks were closed before the server: call the server's Shutdown first"
 	default:
-		return "check that Redis is up, reachable, writable and not full"
+		return outageHint
 	}
 }
 

@@ -3,6 +3,7 @@ package admit
 import (
 	"fmt"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
@@ -35,11 +36,30 @@ func RequireDuration(where string, d time.Duration) {
 	}
 }
 
-// RequireReplay panics unless keep is 0 or a duration for which [core.Lease.Complete] can store a
-// result.
+// minResultKeep is the shortest time for which [core.Lease.Complete] stores a result.
+const minResultKeep = 5 * time.Second
+
+func canKeepResult(keep time.Duration) bool { return minResultKeep <= keep && keep <= core.MaxKeep }
+
+// RequireReplay panics unless keep is 0 or a duration for which a result can be stored.
 func RequireReplay(keep time.Duration) {
-	if keep != 0 && (keep < 5*time.Second || keep > core.MaxKeep) {
-		panic(fmt.Sprintf("latchkit: WithReplay(%v): must be 0 or between 5s and %v", keep, core.MaxKeep))
+	if keep != 0 && !canKeepResult(keep) {
+		panic(fmt.Sprintf("latchkit: WithReplay(%v): must be 0 or between %v and %v", keep, minResultKeep, core.MaxKeep))
+	}
+}
+
+// RequireKeep panics unless a result can be stored for keep.
+func RequireKeep(where string, keep time.Duration) {
+	if !canKeepResult(keep) {
+		panic(fmt.Sprintf("latchkit: %s(%v): must be between %v and %v", where, keep, minResultKeep, core.MaxKeep))
+	}
+}
+
+// RequireToken panics unless name can be the name of an HTTP header (RFC 9110, section 5.6.2).
+func RequireToken(where, name string) {
+	const tokenChars = "!#$%&'*+-.^_`|~0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	if name == "" || strings.Trim(name, tokenChars) != "" {
+		panic(fmt.Sprintf("latchkit: %s(%q): must be a valid header name, such as \"X-Replayed\"", where, name))
 	}
 }
 

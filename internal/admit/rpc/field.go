@@ -35,6 +35,10 @@ type fieldSource struct {
 func (f *fieldSource) messageParts(string) []source { return []source{f} }
 
 func (f *fieldSource) read(_ context.Context, _ string, req any) (key, value string, err error) {
+	if _, isMissing := req.(noMessage); isMissing {
+		return "", "", admit.Missing(f.label)
+	}
+
 	message := asMessage(req)
 	if message == nil {
 		return "", "", f.misuse("cannot be read from a %T, which is not a protobuf message", req)

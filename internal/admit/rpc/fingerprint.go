@@ -33,8 +33,8 @@ func methodFingerprint(_ context.Context, method string, _ any) (string, error) 
 func customFingerprint(s source) func(context.Context, string, any) (string, error) {
 	return func(ctx context.Context, method string, req any) (string, error) {
 		key, _, err := s.read(ctx, method, req)
-		if errors.Is(err, errNotLocked) {
-			// s is a PerMethod without an entry for this method.
+		if errors.Is(err, errNotLocked) || errors.Is(err, admit.ErrNoKey) {
+			// s is a PerMethod without an entry for this method, or its optional value is absent.
 			return messageFingerprint(ctx, method, req)
 		}
 		return admit.Fingerprint([]byte("custom"), []byte(method), []byte(key)), err

@@ -22,11 +22,12 @@ func (f *Framework) Named(name string, key KeyFunc) KeyFunc {
 func Join[K ~KeyFunc](f *Framework, keys []K) KeyFunc {
 	admit.RequireKeys("Join", keys)
 
-	parts := make(joinedSource, len(keys))
+	parts, described := make([]source, len(keys)), make([]admit.Part, len(keys))
 	for i, key := range keys {
 		parts[i] = f.sourceOf("Join", key)
+		described[i] = describePart(parts[i])
 	}
-	return f.keyFunc(parts)
+	return f.keyFunc(&joinedSource{parts, admit.PlanJoin(described)})
 }
 
 // PerMethod returns a key function that selects one of keys by the name of the method.
@@ -46,7 +47,7 @@ func PerMethod[K ~KeyFunc](f *Framework, keys map[string]K) KeyFunc {
 // Canonical returns a key function that rewrites the value of key in its canonical spelling.
 func (f *Framework) Canonical(c admit.Canonical, key KeyFunc) KeyFunc {
 	s := f.sourceOf(c.Name, key)
-	if _, isJoin := s.(joinedSource); isJoin {
+	if isJoin(s) {
 		panic(fmt.Sprintf("%[1]s: %[2]s(Join(...)): apply %[2]s to the parts of the Join instead", f.Package, c.Name))
 	}
 	return f.keyFunc(canonicalSource{c, s})

@@ -98,6 +98,11 @@ func WithAllowDegraded(allow bool) Option {
 	return func(s *Settings) { s.guard.RefuseDegraded = !allow }
 }
 
+// WithFailOpen admits calls without their lock during an outage.
+func WithFailOpen() Option {
+	return func(s *Settings) { s.guard.EnableFailOpen() }
+}
+
 // WithSuccess sets which results of a handler are a success.
 func WithSuccess(isSuccess func(ctx context.Context, resp any, err error) bool) Option {
 	admit.RequireFunc("WithSuccess", isSuccess)

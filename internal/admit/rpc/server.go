@@ -66,6 +66,9 @@ func (s *Server) enter(ctx context.Context, guard *admit.Guard, request admit.Re
 	if errors.Is(err, errNotLocked) {
 		return nil, nil
 	}
+	if errors.Is(err, admit.ErrNoKey) {
+		return guard.Pass(ctx), nil
+	}
 	if err == nil && guard.Replay > 0 {
 		request.Fingerprint, err = s.fingerprint(ctx, method, req)
 	}

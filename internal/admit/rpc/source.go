@@ -32,7 +32,9 @@ func namedValue(name, value string) (key, escaped string, err error) {
 type customSource KeyFunc
 
 func (c customSource) read(ctx context.Context, _ string, req any) (key, value string, err error) {
-	key, err = c(ctx, req)
+	if _, isMissing := req.(noMessage); !isMissing {
+		key, err = c(ctx, req)
+	}
 	if err == nil && key == "" {
 		err = admit.Missing("the key")
 	}
@@ -123,27 +125,37 @@ func isCustom(s source) bool {
 		return true
 	case canonicalSource:
 		return isCustom(s.source)
+	case optionalSource:
+		return isCustom(s.source)
 	default:
 		return false
 	}
 }
 
-type joinedSource []source
-
-func (j joinedSource) read(ctx context.Context, method string, req any) (key, value string, err error) {
-	parts := make([]string, len(j))
-	for i, s := range j {
-		if parts[i], _, err = s.read(ctx, method, req); err != nil {
-			return "", "", err
-		}
+// isJoin reports whether s returns a joined key, without a name of its own.
+func isJoin(s source) bool {
+	if optional, ok := s.(optionalSource); ok {
+		s = optional.source
 	}
-
-	key = core.JoinKey(parts...)
-	return key, admit.WithoutBraces(key), nil
+	_, ok := s.(*joinedSource)
+	return ok
 }
 
-func (j joinedSource) messageParts(method string) (parts []source) {
-	for _, s := range j {
+type joinedSource struct {
+	parts []source
+	plan  admit.JoinPlan
+}
+
+func (j *joinedSource) read(ctx context.Context, method string, req any) (key, value string, err error) {
+	key, err = j.plan.Read(func(i int) (string, error) {
+		part, _, err := j.parts[i].read(ctx, method, req)
+		return part, err
+	}, nil)
+	return key, admit.WithoutBraces(key), err
+}
+
+func (j *joinedSource) messageParts(method string) (parts []source) {
+	for _, s := range j.parts {
 		parts = append(parts, s.messageParts(method)...)
 	}
 	return parts

@@ -47,6 +47,7 @@ type Stream struct {
 
 	// Only the receiving goroutine uses these.
 	entered    bool
+	isKeyless  bool     // an optional part of the key was absent from the first message
 	lockedKeys []string // the keys of parts in the first message
 
 	// These decide the outcome. The order in which they are set does not matter.
@@ -137,6 +138,8 @@ func (s *Stream) RecvMsg(m any) error {
 	case !errors.Is(err, io.EOF):
 		s.recordReceiveError(err)
 		return err
+	case !s.entered && s.lacksOptionalKey(noMessage{}):
+		return cmp.Or(s.enter(noMessage{}), err)
 	case !s.entered:
 		s.entered = true
 		return s.rejectKey(admit.Missing("the stream's first message"))
@@ -176,6 +179,9 @@ func (s *Stream) enter(req any) error {
 		return s.conn.Interrupted(cmp.Or(s.parent.Err(), context.Canceled))
 	}
 
+	if s.isKeyless = admission.IsKeyless(); s.isKeyless {
+		return nil
+	}
 	for _, part := range s.parts {
 		key, _, _ := part.read(s.parent, s.method, req) // The whole key was just read without error.
 		s.lockedKeys = append(s.lockedKeys, key)
@@ -215,9 +221,13 @@ func (s *Stream) checkLaterMessage(req any) error {
 		return s.conn.Interrupted(err)
 	}
 
+	if s.isKeyless && len(s.parts) > 0 && !s.lacksOptionalKey(req) {
+		return s.rejectKey(admit.Invalid("a later message of the stream has a key, but the first has none", nil))
+	}
+
 	for i, locked := range s.lockedKeys {
 		key, _, err := s.parts[i].read(s.parent, s.method, req)
-		if isAbsent(err) {
+		if admit.IsAbsent(err) {
 			continue
 		}
 		if err != nil || key != locked {
@@ -225,11 +235,6 @@ func (s *Stream) checkLaterMessage(req any) error {
 		}
 	}
 	return nil
-}
-
-func isAbsent(err error) bool {
-	var keyErr *admit.KeyError
-	return errors.As(err, &keyErr) && keyErr.Absent
 }
 
 func (s *Stream) rejectKey(err error) error {
@@ -272,7 +277,7 @@ func (s *Stream) conclude(handlerErr error) error {
 	if rejection != nil {
 		return rejection
 	}
-	if admission == nil {
+	if admission == nil || admission.IsKeyless() {
 		return handlerErr
 	}
 

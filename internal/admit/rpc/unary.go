@@ -31,6 +31,10 @@ func (s *Server) ServeUnary(ctx context.Context, method string, req any, call Un
 		_, _ = call.Handle(ctx) // The adapter keeps the result.
 		return nil, nil
 	}
+	if admission.IsKeyless() {
+		_, _ = call.Handle(admission.Context())
+		return nil, nil
+	}
 	defer admission.Release()
 
 	message, err := call.Handle(admission.Context())

@@ -12,20 +12,16 @@ func Canonical[C comparable](kind admit.Canonical, key Value[C]) Value[C] {
 	admit.RequireFunc(kind.Name, key)
 
 	source := sourceOf(key)
-	if source == nil {
-		return func(request C) (string, error) {
-			k, err := key(request)
-			if err != nil || k == "" {
-				return "", asKeyError(err)
-			}
-			return kind.Key(k)
-		}
-	}
-	if source.isJoined {
+	switch {
+	case source == nil:
+		return canonicalCustom(kind, key)
+	case source.isCustom:
+		return Optional(canonicalCustom(kind, key))
+	case source.isJoined:
 		panic("latchkit: " + kind.Name + ": a joined key has several values; apply " + kind.Name + " to its parts")
 	}
 
-	return newKeyFunc(&keySource[C]{name: source.name, value: func(request C) (string, error) {
+	return newKeyFunc(&keySource[C]{name: source.name, isOptional: source.isOptional, value: func(request C) (string, error) {
 		value, err := source.value(request)
 		if err == nil {
 			return kind.Value(source.name, value)
@@ -40,6 +36,17 @@ func Canonical[C comparable](kind admit.Canonical, key Value[C]) Value[C] {
 		}
 		return "", err
 	}})
+}
+
+// canonicalCustom is Canonical for a user's own function.
+func canonicalCustom[C comparable](kind admit.Canonical, key Value[C]) Value[C] {
+	return func(request C) (string, error) {
+		k, err := key(request)
+		if err != nil || k == "" {
+			return "", asKeyError(err)
+		}
+		return kind.Key(k)
+	}
 }
 
 // commonValue returns the canonical form of values if they all have the same one.

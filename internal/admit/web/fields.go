@@ -53,7 +53,7 @@ func Form(name string) Value[*http.Request] {
 	return func(r *http.Request) (string, error) {
 		if format := formatOf(r); format != formatURLEncoded && format != formatMultipart && r.PostForm[name] == nil {
 			if r.ContentLength == 0 {
-				return "", admit.Missing(f.what)
+				return "", admit.MissingHere(f.what, f.inQuery(r))
 			}
 			return "", unsupported("the Content-Type must be application/x-www-form-urlencoded or multipart/form-data")
 		}
@@ -73,7 +73,7 @@ func Form(name string) Value[*http.Request] {
 // those in all other places.
 func (f field) resolve(own, others []string) (string, error) {
 	if !slices.ContainsFunc(own, func(value string) bool { return value != "" }) {
-		return "", admit.Missing(f.what)
+		return "", admit.MissingHere(f.what, others)
 	}
 	return admit.Only(f.what, append(own, others...)...)
 }

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"strconv"
 
-	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
@@ -23,21 +22,36 @@ func Keyed[C comparable](name string, value Value[C]) Value[C] {
 	}})
 }
 
-// Join returns a key function that combines several keys by [core.JoinKey]. It stops at the first
-// error, and at the first empty key, which would go unnoticed in the joined key.
+// Join returns a key function that combines several keys; see [admit.JoinPlan].
 func Join[C comparable, F ~func(C) (string, error)](keys []F) F {
 	admit.RequireKeys("Join", keys)
-	return newKeyFunc(&keySource[C]{isJoined: true, value: func(request C) (string, error) {
-		parts := make([]string, len(keys))
-		for i, key := range keys {
-			part, err := key(request)
-			if err != nil || part == "" {
-				return "", err
-			}
-			parts[i] = part
+
+	parts := make([]Value[C], len(keys))
+	for i, key := range keys {
+		parts[i] = key
+	}
+	return join(parts, nil)
+}
+
+// join is Join with a function, or nil, to call between the optional parts and the others.
+func join[C comparable](parts []Value[C], beforeRequired func(C) error) Value[C] {
+	described := make([]admit.Part, len(parts))
+	for i, part := range parts {
+		if source := sourceOf(part); source != nil {
+			described[i] = admit.Part{IsOptional: source.isOptional, IsJoined: source.isJoined}
 		}
-		return core.JoinKey(parts...), nil
-	}})
+	}
+
+	plan := admit.PlanJoin(described)
+	source := &keySource[C]{isJoined: true, isOptional: plan.IsOptional(), parts: parts}
+	source.value = func(request C) (string, error) {
+		var before func() error
+		if beforeRequired != nil {
+			before = func() error { return beforeRequired(request) }
+		}
+		return plan.Read(func(i int) (string, error) { return parts[i](request) }, before)
+	}
+	return newKeyFunc(source)
 }
 
 // Named replaces the name of a key, or adds one to a joined key. The whole result of a user's own
@@ -50,17 +64,27 @@ func Named[C comparable](name string, key Value[C]) Value[C] {
 	if source == nil {
 		return Keyed(name, key)
 	}
-	return newKeyFunc(&keySource[C]{name: name, isJoined: source.isJoined, value: func(request C) (string, error) {
+
+	escape := admit.WithoutBraces
+	if source.isCustom {
+		escape = admit.Escape
+	}
+	named := &keySource[C]{name: name, isJoined: source.isJoined, isOptional: source.isOptional}
+	named.value = func(request C) (string, error) {
 		value, err := source.value(request)
-		return admit.WithoutBraces(value), err
-	}})
+		return escape(value), err
+	}
+	return newKeyFunc(named)
 }
 
 // keySource is a key function taken apart.
 type keySource[C comparable] struct {
-	name     string // empty for a joined key, unless Named gave it one
-	isJoined bool
-	value    Value[C] // returns the escaped value
+	name       string   // empty for a joined or custom key, unless Named gave it one
+	value      Value[C] // returns the escaped value
+	isJoined   bool
+	isOptional bool       // value may return admit.ErrNoKey
+	isCustom   bool       // value returns the whole key of a user's optional function, unescaped
+	parts      []Value[C] // set only if the key function is the result of Join itself
 }
 
 // Error lets a keySource travel as the error of a key function. See newKeyFunc.

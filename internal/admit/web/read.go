@@ -13,6 +13,8 @@ type ReadSettings struct {
 	MaxBody int64
 	// Fingerprint says how replay tells a retry from another request with the same key.
 	Fingerprint FingerprintMode
+
+	passesSafeMethods bool // GET, HEAD and OPTIONS have no key
 }
 
 func defaultReadSettings() ReadSettings { return ReadSettings{MaxBody: defaultMaxBody} }
@@ -65,6 +67,10 @@ func (s *Settings) readRequest(r *http.Request, x RequestReader, res *reservatio
 
 // identify reads the key and the fingerprint, and calls beforeEach before either.
 func (s *Settings) identify(r *http.Request, x RequestReader, beforeEach func()) (request admit.Request, err error) {
+	if s.passesSafeMethods && isSafeMethod(r.Method) {
+		return request, admit.ErrNoKey
+	}
+
 	beforeEach()
 	request.Key, err = x.Key()
 	if err != nil || request.Key == "" || s.Replay == 0 {
@@ -77,6 +83,10 @@ func (s *Settings) identify(r *http.Request, x RequestReader, beforeEach func())
 		request.Fingerprint, err = defaultFingerprint(r)
 	case CustomFingerprint:
 		request.Fingerprint, err = customFingerprint(r, x)
+		if errors.Is(err, admit.ErrNoKey) { // an absent fingerprint must not drop the lock
+			beforeEach()
+			request.Fingerprint, err = defaultFingerprint(r)
+		}
 	case NoFingerprint:
 	}
 	return request, err

@@ -9,10 +9,18 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Replay writes the stored response of a rejection to w. It reports false and writes nothing if
+const defaultReplayHeader = "Idempotency-Replayed"
+
+// Replay is [Settings.WriteReplay] with the default settings. Released nested modules call it.
+func Replay(w http.ResponseWriter, r *http.Request, rejection *admit.Rejection) bool {
+	settings := Defaults()
+	return settings.WriteReplay(w, r, rejection)
+}
+
+// WriteReplay writes the stored response of a rejection to w. It reports false and writes nothing if
 // there is none that r can use. The adapter then responds with the rejection, and outer locks do not
 // count that response as a success.
-func Replay(w http.ResponseWriter, r *http.Request, rejection *admit.Rejection) bool {
+func (s *Settings) WriteReplay(w http.ResponseWriter, r *http.Request, rejection *admit.Rejection) bool {
 	stored, ok := parseStored(rejection.Stored)
 	if !ok || !stored.isDecodableBy(r) {
 		admit.MarkRejected(r.Context())
@@ -26,7 +34,7 @@ func Replay(w http.ResponseWriter, r *http.Request, rejection *admit.Rejection) 
 		}
 		header[name] = values
 	}
-	header.Set("Idempotency-Replayed", "true")
+	header.Set(s.ReplayHeader, "true")
 
 	w.WriteHeader(stored.status)
 	if len(stored.body) > 0 {

@@ -23,11 +23,13 @@ type Settings struct {
 	ReadSettings
 	// MaxReplay is the largest body that is stored for replay. With 0 no response is stored.
 	MaxReplay int
+	// ReplayHeader is the name of the header that marks a replayed response.
+	ReplayHeader string
 }
 
 // Defaults returns the settings before any option is applied.
 func Defaults() Settings {
-	return Settings{ReadSettings: defaultReadSettings(), MaxReplay: defaultMaxReplay}
+	return Settings{ReadSettings: defaultReadSettings(), MaxReplay: defaultMaxReplay, ReplayHeader: defaultReplayHeader}
 }
 
 // RequireSubmission panics if responses would be stored under the name of a resource. A client's
@@ -61,7 +63,7 @@ type Exchange interface {
 }
 
 // Serve runs the handler of x under the lock. If it returns a Rejection, the adapter still has to
-// respond; see [Replay] and httplock.RefusalOf.
+// respond; see [Settings.WriteReplay] and httplock.RefusalOf.
 func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *admit.Rejection {
 	// Read the route first: after a slow body a pooled context may serve another request.
 	var route string
@@ -75,6 +77,10 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 	request, err := s.readRequest(r, x, &res)
 	if err == nil && request.Key != "" {
 		request.Operation, err = s.operation(r, route)
+	}
+	if passer, ok := passerFor(x, err); ok {
+		passer.Pass(w, r.WithContext(s.Pass(r.Context()).Context()))
+		return nil
 	}
 	if err != nil {
 		return s.RefuseKey(r.Context(), err)

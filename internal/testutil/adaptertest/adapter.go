@@ -61,6 +61,9 @@ type Options struct {
 	MaxReplay            int // 0: the adapter's own
 	PerRoute             bool
 	RefuseDegraded       bool
+
+	// Only the Adapter of a Contract obeys these.
+	OptionalKey, FailOpen bool
 }
 
 // ErrFailed makes a handler fail through the client's fault.

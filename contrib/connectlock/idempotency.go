@@ -1,0 +1,20 @@
+package connectlock
+
+import "github.com/latchkit/latchkit/internal/admit/rpc"
+
+// Optional lets a call run without a lock if the value of key is absent or empty. Your own function
+// says so by returning "" and no error. For an invalid or ambiguous value the client still receives
+// INVALID_ARGUMENT, and so it does if the first message of a stream has no key and a later one has.
+// The keys are those of key.
+//
+// A [Join] reads its optional parts first. If one is absent, the call passes and the other parts are
+// not called. In [WithFingerprint] an absent value selects the default fingerprint.
+func Optional(key KeyFunc) KeyFunc { return framework.Optional(key) }
+
+// WithFailOpen runs the handler without the lock while Redis is down, so duplicates may run too. It
+// logs that at most every 10s. Only an outage counts, as docs/redis.md defines it: a call that meets
+// a busy key, denied access, a wrong set-up or closed locks is rejected as usual. The option has no
+// effect together with WithAllowDegraded(false), and a lease that is lost still ends the handler.
+//
+// While Redis hangs, each call first waits up to 2s for it. Package fallback avoids that delay.
+func WithFailOpen() Option { return newOption(rpc.WithFailOpen()) }

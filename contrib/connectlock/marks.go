@@ -1,0 +1,24 @@
+package connectlock
+
+import (
+	"context"
+
+	"github.com/latchkit/latchkit/internal/admit"
+)
+
+// MarkFailed makes the call a failure, whatever its status and [WithSuccess] say. Nothing is stored
+// and the key is freed, so a retry runs the handler again. Use it for a failure that is sent with OK.
+//
+// Like [MarkDone] it reaches every lock around the handler, and does nothing outside of one.
+func MarkFailed(ctx context.Context) { admit.MarkFailed(ctx) }
+
+// MarkDone records that the work of the call is done, so that [WithReplay] or [WithCooldown] keeps
+// the key whatever follows, even a panic. A retry gets the stored response if that was a success and
+// [MarkFailed] was not called. Otherwise it is rejected as completed.
+//
+// Call it after the commit, and only when the whole call is done. The mark is kept in memory until
+// the handler returns, so it does not survive a crash; package sqllock covers that.
+//
+// It reaches every lock around the handler. It does nothing outside of one, or after the interceptor has
+// returned.
+func MarkDone(ctx context.Context) { admit.MarkDone(ctx) }
