@@ -8,6 +8,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/admit"
 )
 
 // fenceKeep is how long a key's token is kept after its last use. No holder is paused that long.
@@ -27,34 +28,60 @@ const fenceKeep = 31 * 24 * time.Hour
 // the resource that the transaction changes. [core.FromContext] returns the innermost lease: if that
 // is the one on an idempotency key, Fence succeeds and protects nothing.
 //
+// lease may be nil if the innermost middleware around ctx let the request through without a lock.
+// If the request had no optional key, Fence does nothing. If it failed open, Fence locks the row of
+// the key that it missed, with token 0, so that such requests still run one after the other. It
+// locks that row even if it is given the lease of an outer lock.
+//
 // Any error rolls tx back, unless it is [Managed]:
 //
 //   - [core.ErrLost]: the lease has ended, or a greater token was recorded.
 //   - [core.ErrLost] and [core.ErrUnavailable]: the lease is degraded, that is, held by a fallback.
-//   - [core.ErrInvalidOption]: the lease is nil, shared or limited, or its backend issues no tokens.
+//   - [core.ErrInvalidOption]: the lease is shared or limited, is nil in any other request, or its
+//     backend issues no tokens.
 func Fence(ctx context.Context, tx Tx, lease *core.Lease) error {
 	return tx.run(ctx, func(stmts *statements) error {
-		if err := checkLease(lease); err != nil {
-			return err
+		missedKey, isBypassed := admit.BypassOf(ctx)
+		if lease != nil || !isBypassed {
+			if err := recordToken(ctx, tx.conn, stmts, lease); err != nil {
+				return err
+			}
+		}
+		if missedKey == "" {
+			return nil
 		}
 
-		key, token := lease.Key(), lease.Fence()
-		newest, err := stmts.raiseFence(ctx, tx.conn, rowID(fenceRow, key), token, fenceKeep.Milliseconds())
-
-		// The statement may have waited for another holder's transaction. If the lease ended
-		// meanwhile, that is also the likely cause of the statement's error.
-		if leaseErr := checkLease(lease); leaseErr != nil {
-			return errors.Join(leaseErr, err)
-		}
-		if err != nil {
-			return stmts.firstUseError(ctx, tx.conn, fenceRow, key, err)
-		}
-		if newest > token {
-			return fmt.Errorf("%w: fence %s: a later holder has recorded token %d, and this lease has %d",
-				core.ErrLost, driver.Quote(key), newest, token)
+		// Token 0 never raises the row, so the key's holders are not refused because of it. This is
+		// needed with a lease too, which is then that of an outer lock.
+		if _, err := stmts.raiseFence(ctx, tx.conn, rowID(fenceRow, missedKey), 0, fenceKeep.Milliseconds()); err != nil {
+			return stmts.firstUseError(ctx, tx.conn, fenceRow, missedKey, err)
 		}
 		return nil
 	})
+}
+
+// recordToken locks the row of the lease's key, and raises it to the lease's token.
+func recordToken(ctx context.Context, c conn, stmts *statements, lease *core.Lease) error {
+	if err := checkLease(lease); err != nil {
+		return err
+	}
+
+	key, token := lease.Key(), lease.Fence()
+	newest, err := stmts.raiseFence(ctx, c, rowID(fenceRow, key), token, fenceKeep.Milliseconds())
+
+	// The statement may have waited for another holder's transaction. If the lease ended
+	// meanwhile, that is also the likely cause of the statement's error.
+	if leaseErr := checkLease(lease); leaseErr != nil {
+		return errors.Join(leaseErr, err)
+	}
+	if err != nil {
+		return stmts.firstUseError(ctx, c, fenceRow, key, err)
+	}
+	if newest > token {
+		return fmt.Errorf("%w: fence %s: a later holder has recorded token %d, and this lease has %d",
+			core.ErrLost, driver.Quote(key), newest, token)
+	}
+	return nil
 }
 
 // checkLease returns why lease cannot fence a transaction, or nil.

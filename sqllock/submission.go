@@ -35,6 +35,9 @@ type Submission struct {
 // interceptor that admitted the request. It works in every adapter, also under an inner lock. In
 // gin, pass c.Request.Context().
 //
+// A request that passed without its optional key has a random Key, so it is never taken for a retry,
+// unless it has the submission of an outer middleware. One that failed open has its real Key.
+//
 // The key does not include the prefix of the [core.Locks]. If tenants or services share the table,
 // make them part of the key.
 //
