@@ -125,6 +125,7 @@ var smallerWorlds = []func(c *config){
 	func(c *config) { c.users = min(c.users, 2) },
 	func(c *config) { c.users = 1 },
 	func(c *config) { c.badCallbacks = 0 },
+	func(c *config) { c.asyncRelease = false },
 }
 
 // config is the shape of a world, as chosen by its seed.
@@ -134,6 +135,7 @@ type config struct {
 	processes, engines, users int // engines of each process over one backend, and users of each process
 	keys, faults              int
 	redlock, fallback         bool
+	asyncRelease              bool          // every other process has WithAsyncRelease
 	ttl, delay                time.Duration // of most leases, and of a packet
 	pause                     time.Duration // the occasional long pause of a user
 	kinds, forces, bursts     float64       // the rates of other lock modes, ForceRelease and bursts
@@ -167,6 +169,7 @@ func newConfig(r *rand.Rand, seed, smaller uint64) config {
 	if one(4) {
 		c.badCallbacks = 0.05
 	}
+	c.asyncRelease = seed%2 == 1
 	if c.fallback {
 		c.engines, c.keys = 2, 1 // the fallback must make them exclude each other
 	}

@@ -103,6 +103,9 @@ func (w *world) start(name string) {
 	}
 	for range w.engines {
 		opts := []core.Option{core.WithLogger(silent), core.WithLabel("the same, so that locks are handed off")}
+		if w.asyncRelease && len(w.all)%2 == 0 {
+			opts = append(opts, core.WithAsyncRelease())
+		}
 		if w.badCallbacks > 0 {
 			opts = append(opts, w.callbackOptions()...)
 		}
