@@ -66,7 +66,7 @@ func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err erro
 	second := r.deadline.Unix()
 	ignoresQueue := !h.Fair && h.Turn == ""
 	clockIsUsable := !s.timeRefused.Load() && s.counterAheadAt.Load() != second
-	if s.isBatchable(h) && ignoresQueue && clockIsUsable && !s.router.hooks.rewritesKeys {
+	if s.isBatchable(h) && ignoresQueue && clockIsUsable && !s.router.hooks.rewritesKeys && !r.viaWrapper {
 		if grant, err = s.acquireWithSetNX(r, h); err != errNeedsScript {
 			return grant, err
 		}

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -251,4 +253,113 @@ func TestClient_NotChangedOrClosed(t *testing.T) {
 		t.Errorf("the client was changed: %+v", o)
 	}
 	must(t, rdb.Ping(t.Context()).Err())
+}
+
+// rotatingClient forwards to the latest of its clients. The embedded one stays the first.
+type rotatingClient struct {
+	redis.UniversalClient
+	latest atomic.Pointer[redis.UniversalClient]
+}
+
+func (c *rotatingClient) Process(ctx context.Context, cmd redis.Cmder) error {
+	return (*c.latest.Load()).Process(ctx, cmd)
+}
+
+func (c *rotatingClient) Pipeline() redis.Pipeliner { return (*c.latest.Load()).Pipeline() }
+
+func (c *rotatingClient) Subscribe(ctx context.Context, channels ...string) *redis.PubSub {
+	return (*c.latest.Load()).Subscribe(ctx, channels...)
+}
+
+// A wrapper replaces its client and closes the old one, for example when its credentials expire.
+func TestClient_ReplacedInsideWrapper(t *testing.T) {
+	t.Parallel()
+	server, cluster := redistest.Start(t), redistest.StartCluster(t, 2, 0)
+	clients := map[string]func() redis.UniversalClient{
+		"server":  func() redis.UniversalClient { return server.Client() },
+		"Cluster": func() redis.UniversalClient { return cluster.Client() },
+	}
+	wrappers := map[string]func(first redis.UniversalClient) (redis.UniversalClient, func(redis.UniversalClient)){
+		"in its field": func(first redis.UniversalClient) (redis.UniversalClient, func(redis.UniversalClient)) {
+			w := &wrappedClient{first}
+			return w, func(next redis.UniversalClient) { w.UniversalClient = next }
+		},
+		"out of sight": func(first redis.UniversalClient) (redis.UniversalClient, func(redis.UniversalClient)) {
+			w := &rotatingClient{UniversalClient: first}
+			w.latest.Store(&first)
+			return w, func(next redis.UniversalClient) { w.latest.Store(&next) }
+		},
+	}
+
+	tests := timedTests{}
+	for clientName, newClient := range clients {
+		for wrapperName, wrap := range wrappers {
+			tests[clientName+"/"+wrapperName] = func(t testing.TB) {
+				current := newClient()
+				rdb, set := wrap(current)
+				replace := func() {
+					old := current
+					current = newClient()
+					set(current)
+					must(t, old.Close())
+				}
+				store, idle := open(t, rdb), open(t, rdb)
+				h := acquire(t, store, hold(t.Name()))
+				turns := watch(t, store, h.Key)
+
+				replace()
+				awaitTurn(t, turns, "") // its subscription has ended
+				mustStillHold(t, errorOf(store.Extend(t.Context(), h)))
+				wantExcluded(t, errorOf(idle.Acquire(t.Context(), hold(t.Name()))))
+
+				// The next watcher subscribes again, for the earlier one too.
+				watch(t, store, driver.Key{Name: "other"})
+				eventually(t, "a new subscription", func() bool { return len(turns) > 0 })
+
+				mustStillHold(t, release(store, h))
+				next := acquire(t, store, hold(t.Name()))
+				wantHigherFence(t, next.Fence, h.Fence)
+
+				must(t, current.Close())
+				want(t, release(store, next), driver.ErrClosed)
+			}
+		}
+	}
+	runConcurrently(t, tests)
+}
+
+// The new client of a wrapper is used like the first, so its outage is recognized.
+func TestClient_ReplacedClusterReportsOutage(t *testing.T) {
+	t.Parallel()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		cluster := redistest.StartCluster(t, 1, 0)
+		first := cluster.Client()
+		rdb := &struct{ *redis.ClusterClient }{first}
+		store := open(t, rdb)
+		warm(t, store)
+
+		rdb.ClusterClient = cluster.Client()
+		must(t, first.Close())
+		warm(t, store)
+
+		cluster.Nodes()[0].Kill()
+		eventually(t, "an outage", func() bool { return driver.IsOutage(errorOf(store.Acquire(t.Context(), hold("k")))) })
+	})
+}
+
+// The race detector watches this test. go-redis 9.17 reads a client's options without a lock when
+// it clones the client, and writes them when it sets up a connection.
+func TestClient_FirstConcurrentCallsOnCluster(t *testing.T) {
+	cluster := redistest.StartCluster(t, 3, 0)
+	for round := range 5 {
+		store := open(t, cluster.Client())
+		var all sync.WaitGroup
+		for i := range 8 {
+			all.Go(func() {
+				h := healthyStore{t, store}.mustAcquire(hold(fmt.Sprint(round, ":", i)))
+				watch(t, store, h.Key)
+			})
+		}
+		all.Wait()
+	}
 }

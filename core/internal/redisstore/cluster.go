@@ -29,7 +29,8 @@ var errNoSlots = fmt.Errorf("the Cluster's slots are not known yet: %w", context
 
 // cluster tracks which master serves which slot.
 type cluster struct {
-	client *redis.ClusterClient
+	given  redis.UniversalClient // the user's client, which may be a wrapper
+	client atomic.Pointer[redis.ClusterClient]
 
 	loaded atomic.Bool // the client knows the slots, so MasterForKey does not block
 	// nodes maps each *redis.Client that was a master to its *node. Entries of servers that are gone
@@ -37,6 +38,8 @@ type cluster struct {
 	nodes sync.Map
 	// lastMaster holds the node that served each slot most recently.
 	lastMaster [slotCount]atomic.Pointer[node]
+	// omitted holds the slots that the client has no master for: see findOmittedSlots. It may be nil.
+	omitted atomic.Pointer[[]slotRange]
 
 	mu     sync.Mutex
 	latest *slotLookup // nil before the first
@@ -51,9 +54,12 @@ type slotLookup struct {
 
 // master returns the node that serves the lock. The slots must be loaded.
 func (c *cluster) master(keys lockKeys) (*node, error) {
+	if n := c.omittedMaster(keys.slot); n != nil {
+		return n, nil
+	}
 	last := c.lastMaster[keys.slot].Load()
 
-	client, err := c.client.MasterForKey(context.Background(), keys.hookPrefix+keys.lock)
+	client, err := c.client.Load().MasterForKey(context.Background(), keys.hookPrefix+keys.lock)
 	switch {
 	case errors.Is(err, redis.ErrClosed):
 		return nil, err
@@ -67,23 +73,22 @@ func (c *cluster) master(keys lockKeys) (*node, error) {
 		return last, nil
 	}
 
-	n := c.nodeOf(client, keys)
+	n := c.nodeOf(client)
 	c.lastMaster[keys.slot].Store(n)
 	return n, nil
 }
 
-func (c *cluster) nodeOf(client *redis.Client, keys lockKeys) *node {
-	if known, ok := c.nodes.Load(client); ok {
-		return known.(*node)
-	}
+// mayBeRetired reports whether err may come from a client that its wrapper has replaced.
+func (c *cluster) mayBeRetired(err error) bool {
+	_, isBare := c.given.(*redis.ClusterClient)
+	return !isBare && errors.Is(err, redis.ErrClosed)
+}
 
-	n := newNode(client, client)
-	n.hookEffect = sync.OnceValue(func() hookEffect {
-		return recoverHookPanic(func() hookEffect {
-			return clientHookEffect(context.Background(), client, keys.companion(neverStored))
-		})
-	})
-	known, _ := c.nodes.LoadOrStore(client, n)
+func (c *cluster) nodeOf(client *redis.Client) *node {
+	known, ok := c.nodes.Load(client)
+	if !ok {
+		known, _ = c.nodes.LoadOrStore(client, newNode(client, client))
+	}
 	return known.(*node)
 }
 
@@ -143,7 +148,7 @@ func (c *cluster) reload() *slotLookup {
 	c.latest = lookup
 	go func() {
 		defer close(lookup.done)
-		lookup.err = c.lookUpSlots()
+		lookup.err = c.refresh()
 
 		// The first success may have come from slots that the client has had for a long time.
 		isFirstSuccess := lookup.err == nil && !c.loaded.Swap(true)
@@ -154,9 +159,27 @@ func (c *cluster) reload() *slotLookup {
 	return lookup
 }
 
-// lookUpSlots makes the client fetch the slots. It returns with the first lookup that does, and
-// leaves the others behind.
-func (c *cluster) lookUpSlots() error {
+// refresh loads the slots. If a wrapper has replaced its client, it switches to the new one.
+func (c *cluster) refresh() error {
+	client, ok := unwrapClient(c.given).(*redis.ClusterClient)
+	if !ok || client == c.client.Load() {
+		return c.lookUpSlots(c.client.Load())
+	}
+
+	c.nodes.Clear()
+	if err := c.lookUpSlots(client); err != nil {
+		return err
+	}
+	c.client.Store(client)
+	for slot := range c.lastMaster {
+		c.lastMaster[slot].Store(nil)
+	}
+	return nil
+}
+
+// lookUpSlots makes client fetch the slots. It returns with the first lookup that does, and leaves
+// the others behind.
+func (c *cluster) lookUpSlots(client *redis.ClusterClient) error {
 	// The lookups outlive this call. go-redis 9.24 runs only one at a time, and if that was cancelled
 	// after waiting for a hung node, it would not go on to the next node.
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
@@ -164,21 +187,21 @@ func (c *cluster) lookUpSlots() error {
 	giveUp := time.After(driver.TripLimit)
 	done := make(chan error, maxLookups+1)
 
-	// The client may know the slots from the service's own commands. An error shows nothing, because
-	// it may concern only the master of this key.
-	if !c.loaded.Load() {
-		go func() {
-			if _, err := c.client.MasterForKey(ctx, "any"); err == nil {
-				done <- nil
-			}
-		}()
-	}
-
 	for started := 0; ; started++ {
 		if started < maxLookups {
-			// Unlike ReloadState, ForEachMaster asks again even while an earlier reload hangs.
-			go func() { done <- c.client.ForEachMaster(ctx, func(context.Context, *redis.Client) error { return nil }) }()
+			go func() { done <- c.lookUpMasters(ctx, client) }()
 		}
+
+		// The first lookup is slow, but the client may know the slots from the service's own commands.
+		// An error shows nothing, because it may concern only the master of this key.
+		if started == 1 && !c.loaded.Load() {
+			go func() {
+				if _, err := client.MasterForKey(ctx, "any"); err == nil {
+					done <- nil
+				}
+			}()
+		}
+
 		select {
 		case err := <-done:
 			return err
@@ -187,4 +210,82 @@ func (c *cluster) lookUpSlots() error {
 		case <-time.After(lookupDelay):
 		}
 	}
+}
+
+// lookUpMasters is one lookup of the slots.
+func (c *cluster) lookUpMasters(ctx context.Context, client *redis.ClusterClient) error {
+	var mu sync.Mutex
+	masters := map[string]*node{}
+
+	// Unlike ReloadState, ForEachMaster asks again even while an earlier reload hangs.
+	err := client.ForEachMaster(ctx, func(_ context.Context, master *redis.Client) error {
+		// Clone the master's client now, before any request makes it connect. In go-redis 9.17 cloning
+		// races with the set-up of a connection.
+		n := c.nodeOf(master)
+
+		mu.Lock()
+		defer mu.Unlock()
+		masters[master.Options().Addr] = n
+		return nil
+	})
+	if err == nil {
+		c.findOmittedSlots(ctx, client, masters)
+	}
+	return err
+}
+
+// slotRange is the slots of one master, from first to last.
+type slotRange struct {
+	first, last int
+	master      *node
+}
+
+// findOmittedSlots finds the slots of those masters, given by address, to which client routes
+// nothing. In Redis 8.8, CLUSTER SHARDS omits the slots of a failed master, and go-redis 9.24 then
+// names a random healthy node for them. CLUSTER SLOTS still lists them.
+func (c *cluster) findOmittedSlots(ctx context.Context, client *redis.ClusterClient, masters map[string]*node) {
+	const sampleStep = 64 // a master with fewer slots may be missed, which only costs the command below
+
+	var witness *node
+	for slot := 0; slot < slotCount && len(masters) > 0; slot += sampleStep {
+		master, err := client.MasterForKey(ctx, slotTag(slot))
+		if err != nil {
+			continue
+		}
+		if addr := master.Options().Addr; masters[addr] != nil {
+			witness = masters[addr]
+			delete(masters, addr)
+		}
+	}
+	if len(masters) == 0 || witness == nil {
+		c.omitted.Store(nil)
+		return
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, driver.TripLimit)
+	defer cancel()
+	slots, err := witness.client.ClusterSlots(ctx).Result()
+	if err != nil {
+		return
+	}
+
+	var omitted []slotRange
+	for _, s := range slots {
+		if len(s.Nodes) > 0 && masters[s.Nodes[0].Addr] != nil {
+			omitted = append(omitted, slotRange{s.Start, s.End, masters[s.Nodes[0].Addr]})
+		}
+	}
+	c.omitted.Store(&omitted)
+}
+
+// omittedMaster returns the master of slot if the client does not know it, and otherwise nil.
+func (c *cluster) omittedMaster(slot int) *node {
+	if omitted := c.omitted.Load(); omitted != nil {
+		for _, r := range *omitted {
+			if r.first <= slot && slot <= r.last {
+				return r.master
+			}
+		}
+	}
+	return nil
 }

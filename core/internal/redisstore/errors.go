@@ -110,6 +110,8 @@ func (rt *router) diagnose(r *request, err error) (outage bool, hint string) {
 		return false, ""
 	case r.server == nil: // a hook hides which node of the Cluster has the key
 		return false, ""
+	case r.wasMoved && !isReply(err): // a fallback would count it against the healthy node that replied MOVED
+		return false, ""
 	case rt.metReplica.Load() && !rt.hasWritten.Load():
 		// The client may have ReplicaOnly, which go-redis does not reveal. Any evidence would then be
 		// about a replica, and not about the master.

@@ -26,6 +26,8 @@ type hookEffect struct {
 	keepsSuffix bool
 	// pipelinesDiffer is set if a script gets other keys in a pipeline than it gets alone.
 	pipelinesDiffer bool
+	// passesNothing is set if no command got through the hooks, as with a mock.
+	passesNothing bool
 	// err is set if no script can work with these hooks.
 	err error
 }
@@ -98,6 +100,7 @@ func clientHookEffect(ctx context.Context, client *redis.Client, key string) hoo
 		redis.NewStringSliceCmd(ctx, "MGET", key), redis.NewIntCmd(ctx, "PTTL", key))
 	_, _ = pipe.Exec(ctx)
 
+	effect.passesNothing = !intercepted.reached
 	effect.pipelinesDiffer = intercepted.script.key != alone.key
 	effect.rewritesKeys = effect.rewritesKeys || effect.pipelinesDiffer
 	for _, plain := range intercepted.plainKeys {
@@ -108,6 +111,7 @@ func clientHookEffect(ctx context.Context, client *redis.Client, key string) hoo
 
 // interceptor is a hook that records keys instead of sending commands.
 type interceptor struct {
+	reached   bool       // by any command
 	script    scriptArgs // of the latest script
 	plainKeys []string   // of all other commands
 }
@@ -131,6 +135,7 @@ func (i *interceptor) ProcessPipelineHook(redis.ProcessPipelineHook) redis.Proce
 }
 
 func (i *interceptor) record(cmd redis.Cmder) {
+	i.reached = true
 	switch cmd.Name() {
 	case "eval", "evalsha":
 		i.script = scriptArgsOf(cmd)

@@ -77,6 +77,7 @@ func (h prefixHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Pr
 type printingHook struct {
 	mu      sync.Mutex
 	printed strings.Builder
+	errs    []error
 }
 
 func (h *printingHook) print(cmds ...redis.Cmder) {
@@ -84,6 +85,9 @@ func (h *printingHook) print(cmds ...redis.Cmder) {
 	defer h.mu.Unlock()
 	for _, cmd := range cmds {
 		fmt.Fprintf(&h.printed, "%s %v %#v\n", cmd.String(), cmd.Args(), cmd.Args())
+		if err := cmd.Err(); err != nil {
+			h.errs = append(h.errs, err)
+		}
 	}
 }
 
@@ -309,5 +313,50 @@ func TestHooks_MayReadContext(t *testing.T) {
 	}
 	if n := dryRuns(); n != 2*first {
 		t.Errorf("%d dry runs, want 2", n/first)
+	}
+}
+
+// stubHook fails every command without passing it on, as redismock does for an unexpected one.
+type stubHook struct{ prefixHook }
+
+var errUnexpected = errors.New("the command was not expected")
+
+func (stubHook) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(context.Context, redis.Cmder) error { return errUnexpected }
+}
+
+func (stubHook) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(_ context.Context, cmds []redis.Cmder) error {
+		cmds[0].SetErr(errUnexpected)
+		return errUnexpected
+	}
+}
+
+// A mock is a client with a hook that passes nothing on. The server at its address gets no lock.
+func TestHooks_MockIsObeyed(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+	mock := server.Client()
+	mock.AddHook(stubHook{})
+	store := open(t, mock)
+
+	for _, h := range []driver.Hold{hold("plain"), waiting(hold("script"))} {
+		want(t, errorOf(store.Acquire(t.Context(), h)), errUnexpected)
+		want(t, release(store, h), errUnexpected)
+	}
+	if keys := server.Client().Keys(t.Context(), "*").Val(); len(keys) > 0 {
+		t.Errorf("the server has the keys %q", keys)
+	}
+}
+
+// Tracing hooks describe a command, with its error, before they pass it on.
+func TestHooks_SeeNoErrorBeforeTheReply(t *testing.T) {
+	t.Parallel()
+	rdb, hook := redistest.Start(t).NewClient(usedAsItIs), &printingHook{}
+	rdb.AddHook(hook)
+	warm(t, open(t, rdb))
+
+	if !strings.Contains(hook.printed.String(), "SET ") || len(hook.errs) > 0 {
+		t.Errorf("the hook saw the errors %v in:\n%s", hook.errs, hook.printed.String())
 	}
 }

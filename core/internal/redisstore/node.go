@@ -37,14 +37,17 @@ type node struct {
 	client redis.UniversalClient // sends the commands
 	pool   *redis.Client         // owns the connections; nil if it is not known
 	health *health               // nil if pool is
+	// isClone is set if client is a clone of pool: see withoutRetries.
+	isClone bool
 	// detached is set if the client may block past a deadline.
 	detached bool
 
 	maxInFlight int
 	// replicaWaits is a semaphore. WAIT blocks its connection, so it gets only half of the pool.
 	replicaWaits chan struct{}
-	// hookEffect returns the effect of the hooks of a Cluster node's own client.
-	hookEffect func() hookEffect
+	// hooks is the effect of the hooks of a Cluster node's own client: see rewritesKeys.
+	hooks     hookEffect
+	hooksOnce sync.Once
 
 	mu       sync.Mutex
 	inFlight []*pipeline // those that count against maxInFlight, oldest first
@@ -65,7 +68,8 @@ func newNode(rdb redis.UniversalClient, pool *redis.Client) *node {
 	n.maxInFlight = max(o.PoolSize/4, 1)
 	n.replicaWaits = make(chan struct{}, max(o.PoolSize/2, 1))
 	if rdb == redis.UniversalClient(pool) {
-		n.client, n.detached = withoutRetries(pool), mayBlockInSetup(o)
+		client := withoutRetries(pool)
+		n.client, n.isClone, n.detached = client, client != pool, mayBlockInSetup(o)
 	}
 	return n
 }
@@ -73,6 +77,16 @@ func newNode(rdb redis.UniversalClient, pool *redis.Client) *node {
 // through returns a node for the same server that sends through rdb exactly as it is configured.
 func (n *node) through(rdb redis.UniversalClient) *node {
 	return &node{client: rdb, pool: n.pool, health: n.health, replicaWaits: n.replicaWaits, detached: true}
+}
+
+// rewritesKeys reports whether the hooks of a Cluster node's own client rewrite keys.
+func (n *node) rewritesKeys(keys lockKeys) bool {
+	n.hooksOnce.Do(func() {
+		n.hooks = recoverHookPanic(func() hookEffect {
+			return clientHookEffect(context.Background(), n.pool, keys.companion(neverStored))
+		})
+	})
+	return n.hooks.rewritesKeys
 }
 
 // send sends r once. If it returns nil, each of the commands of r has a reply. Otherwise they must
@@ -270,7 +284,7 @@ func (n *node) exchange(p *pipeline) (err error) {
 	if commands := p.buildCommands(); n.detached {
 		err = p.exchangeDetached(n.client, commands)
 	} else {
-		err = exchange(p, n.client, commands)
+		err = p.exchange(n.client, commands)
 	}
 
 	if n.health != nil && isReply(err) {

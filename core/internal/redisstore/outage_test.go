@@ -13,7 +13,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -342,4 +344,41 @@ func TestCluster_StartWithFailedMaster(t *testing.T) {
 		}
 	}
 	runConcurrently(t, tests)
+}
+
+// A master without a replica has failed. The fallback serves its keys, and only those.
+func TestCluster_FallbackServesFailedMaster(t *testing.T) {
+	t.Parallel()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		cluster := redistest.StartCluster(t, 3, 0, redistest.WithArgs("--cluster-require-full-coverage", "no"))
+		newEngine := func() *core.Locks {
+			locks, err := core.New(fallback.Wrap(open(t, cluster.Client()), fallback.WithLogger(discardLogger)), core.WithLogger(discardLogger))
+			must(t, err)
+			t.Cleanup(func() { locks.Close(t.Context()) })
+			return locks
+		}
+		wantLease := func(locks *core.Locks, key string, degraded bool) {
+			lease, err := locks.Acquire(t.Context(), key, core.WithWait(8*time.Second))
+			must(t, err)
+			if lease.Degraded() != degraded {
+				t.Errorf("%s: degraded is %v, want %v", key, lease.Degraded(), degraded)
+			}
+			must(t, lease.Release(t.Context()))
+		}
+
+		// The key a is in the last third of the slots, and b and f are in the first.
+		running := newEngine()
+		wantLease(running, "b", false)
+		witness := cluster.MasterFor("a").Client()
+		cluster.MasterFor("b").Kill()
+		eventually(t, "the master is marked as failed", func() bool {
+			return strings.Contains(witness.ClusterNodes(t.Context()).Val(), "master,fail ")
+		})
+
+		for _, locks := range []*core.Locks{running, newEngine()} {
+			wantLease(locks, "b", true)
+			wantLease(locks, "f", true)
+			wantLease(locks, "a", false)
+		}
+	})
 }

@@ -3,7 +3,6 @@ package redisstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -20,13 +19,8 @@ const (
 	abandonDelay = 10 * time.Millisecond
 )
 
-var (
-	// errAbandoned is returned for a call of go-redis that is still running after its deadline.
-	errAbandoned = fmt.Errorf("the Redis client did not return in time: %w", context.DeadlineExceeded)
-	// errNoReply marks a command whose reply go-redis has not read. It does not mark them itself
-	// when the set-up of a connection fails.
-	errNoReply = errors.New("no reply")
-)
+// errAbandoned is returned for a call of go-redis that is still running after its deadline.
+var errAbandoned = fmt.Errorf("the Redis client did not return in time: %w", context.DeadlineExceeded)
 
 // pipeline is one round trip with the requests of one or more callers. It is also the context that
 // go-redis gets for them.
@@ -137,11 +131,11 @@ func compareBatch(a, b *request) int {
 	return cmp.Or(cmp.Compare(a.counter, b.counter), cmp.Compare(a.ttl, b.ttl))
 }
 
-// exchangeDetached is [exchange] on a goroutine of its own, which is abandoned if it outlasts the
+// exchangeDetached is exchange on a goroutine of its own, which is abandoned if it outlasts the
 // pipeline's deadline.
 func (p *pipeline) exchangeDetached(client redis.UniversalClient, commands []redis.Cmder) error {
 	done := make(chan error, 1)
-	go func() { done <- exchange(p, client, commands) }()
+	go func() { done <- p.exchange(client, commands) }()
 
 	timer := time.NewTimer(replyTimeout)
 	defer timer.Stop()
@@ -164,7 +158,7 @@ func (p *pipeline) exchangeDetached(client redis.UniversalClient, commands []red
 
 // exchange sends commands and reads their replies. It returns nil if every command has a reply,
 // which may be an error.
-func exchange(ctx context.Context, client redis.UniversalClient, commands []redis.Cmder) (err error) {
+func (p *pipeline) exchange(client redis.UniversalClient, commands []redis.Cmder) (err error) {
 	defer func() {
 		// go-redis panics on a reply that announces an impossible length. A hook may panic, too.
 		if p := recover(); p != nil {
@@ -174,7 +168,7 @@ func exchange(ctx context.Context, client redis.UniversalClient, commands []redi
 
 	if len(commands) == 1 {
 		// An asynchronous AutoPipeliner returns at once, and waits for the reply in Err.
-		if err = client.Process(ctx, commands[0]); err == nil {
+		if err = client.Process(p, commands[0]); err == nil {
 			err = commands[0].Err()
 		}
 		if isReply(err) {
@@ -183,16 +177,17 @@ func exchange(ctx context.Context, client redis.UniversalClient, commands []redi
 		return err
 	}
 
-	for _, command := range commands {
-		command.SetErr(errNoReply)
-	}
 	pipe := client.Pipeline()
-	_ = pipe.BatchProcess(ctx, commands...) // only queues them
-	_, err = pipe.Exec(ctx)
+	_ = pipe.BatchProcess(p, commands...) // only queues them
+	_, err = pipe.Exec(p)
 
-	last := commands[len(commands)-1].Err()
-	if isReply(last) {
-		return nil
+	if last := commands[len(commands)-1].Err(); !isReply(last) {
+		return cmp.Or(err, last)
 	}
-	return cmp.Or(err, last)
+
+	// If the server rejects the set-up of a connection, go-redis before 9.24 marks no command.
+	if p.written.Load() == 0 {
+		return err
+	}
+	return nil
 }

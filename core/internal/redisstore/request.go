@@ -39,6 +39,8 @@ type request struct {
 	counter    string // the key of the fence counter
 	server     *node  // the key's server; nil if it is unknown
 	redirected bool   // let the Cluster client follow a redirection
+	wasMoved   bool   // a node has replied MOVED
+	viaWrapper bool   // let the user's wrapper find its current Cluster client
 	keyScope   keyScope
 
 	// What the sends so far may have done.

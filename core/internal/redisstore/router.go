@@ -60,7 +60,8 @@ func (rt *router) init(rdb redis.UniversalClient) {
 		rt.viaClient = rt.entry.through(rdb)
 		rt.detectHooks = func(ctx context.Context, key string) hookEffect { return clientHookEffect(ctx, inner, key) }
 	case *redis.ClusterClient:
-		rt.cluster = &cluster{client: inner}
+		rt.cluster = &cluster{given: rdb}
+		rt.cluster.client.Store(inner)
 		rt.entry = &node{health: newSeedHealth(inner.Options())}
 		rt.viaClient = newNode(rdb, nil)
 		rt.detectHooks = func(ctx context.Context, key string) hookEffect { return clusterHookEffect(ctx, rdb, key) }
@@ -83,7 +84,7 @@ func (rt *router) prepare(r *request) error {
 	r.server, r.unwritten = rt.entry, true
 
 	if rt.cluster != nil {
-		if err := rt.cluster.load(r.deadline, rt.entry.health); err != nil {
+		if err := rt.cluster.load(r.deadline, rt.entry.health); err != nil && !rt.divertToWrapper(r, err) {
 			return rt.classifyError(r, err)
 		}
 	}
@@ -193,13 +194,25 @@ func (rt *router) reroute(r *request, err error) bool {
 	}
 	r.redirected = false
 	rt.cluster.awaitReload(r.deadline)
-	master, err := rt.cluster.master(r.keys)
-	return err == nil && master != r.server
+	master, masterErr := rt.cluster.master(r.keys)
+	return (masterErr == nil && master != r.server) || rt.divertToWrapper(r, err)
+}
+
+// divertToWrapper reports whether r should be sent through the user's wrapper, because the Cluster
+// client in it is closed. The wrapper may keep its new client where it cannot be found.
+func (rt *router) divertToWrapper(r *request, err error) bool {
+	// The wrapper would send WAIT to any node.
+	r.viaWrapper = rt.cluster.mayBeRetired(err) && r.followUp == nil
+	return r.viaWrapper
 }
 
 // followRedirect prepares r for another send after MOVED, ASK or TRYAGAIN.
 func (rt *router) followRedirect(r *request, err error) {
 	moved := hasErrorPrefix(err, replyMoved)
+	if moved {
+		r.wasMoved = true
+		rt.cluster.reload()
+	}
 	if !moved && r.keyScope == allKeysOrLock {
 		// During a migration neither node accepts a command on several keys if one is missing.
 		r.keyScope, r.batch, r.fence, r.redirected = lockInPlaceOfAll, single, 0, false
@@ -295,7 +308,10 @@ func (rt *router) route(r *request) (*node, error) {
 			return nil, err
 		}
 	}
-	if rt.hooks.rewritesKeys || r.redirected {
+
+	// A clone may lack the hooks, and would then go past a mock to a real server.
+	bypassesMock := rt.hooks.passesNothing && rt.entry.isClone
+	if rt.hooks.rewritesKeys || bypassesMock || r.redirected || r.viaWrapper {
 		return rt.viaClient, nil
 	}
 	return r.server, nil
@@ -304,7 +320,7 @@ func (rt *router) route(r *request) (*node, error) {
 // findMaster sets r.server to the master of the key's slot.
 func (rt *router) findMaster(r *request) error {
 	r.server, r.unwritten = nil, true
-	if rt.hooks.rewritesKeys && !rt.hooks.keepsSuffix {
+	if r.viaWrapper || (rt.hooks.rewritesKeys && !rt.hooks.keepsSuffix) {
 		return nil
 	}
 
@@ -316,7 +332,7 @@ func (rt *router) findMaster(r *request) error {
 	r.server = master
 
 	// Such a hook runs after the node was chosen, and again after each redirection.
-	if master.hookEffect().rewritesKeys {
+	if master.rewritesKeys(r.keys) {
 		return unsafeClient("a hook on the nodes of the Cluster client rewrites keys: add it to the Cluster client instead, or use WithPrefix")
 	}
 	return nil

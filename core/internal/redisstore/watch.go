@@ -38,7 +38,7 @@ type watcher struct {
 	writeMu sync.Mutex
 
 	mu       sync.Mutex
-	sub      *redis.PubSub // nil until the first Watch
+	sub      *redis.PubSub // nil until the first Watch, and after its client was closed
 	channels map[string]*channel
 }
 
@@ -67,8 +67,7 @@ func (w *watcher) add(name string, wake *func(string)) (stop func()) {
 	defer w.mu.Unlock()
 
 	if w.sub == nil {
-		w.sub, w.channels = w.rdb.Subscribe(context.Background()), make(map[string]*channel)
-		go w.receive(w.sub)
+		w.connectLocked()
 	}
 
 	ch := w.channels[name]
@@ -89,6 +88,39 @@ func (w *watcher) add(name string, wake *func(string)) (stop func()) {
 		if len(ch.wakes) == 0 {
 			time.AfterFunc(unsubscribeDelay, func() { w.syncSubscription(name) })
 		}
+	}
+}
+
+// connectLocked opens the connection, and subscribes to the channels that an earlier one had.
+func (w *watcher) connectLocked() {
+	w.sub = w.rdb.Subscribe(context.Background())
+	go w.receive(w.sub)
+
+	if w.channels == nil {
+		w.channels = make(map[string]*channel)
+	}
+	for name, ch := range w.channels {
+		ch.requested, ch.confirmed = false, false
+		go w.syncSubscription(name)
+	}
+}
+
+// dropClosed forgets sub if its client was closed, which a wrapper does when it has a new one.
+// Waiters poll until the next Watch has subscribed again.
+func (w *watcher) dropClosed(sub *redis.PubSub) {
+	w.mu.Lock()
+	isCurrent := w.sub == sub
+	w.mu.Unlock()
+	if !isCurrent {
+		return
+	}
+
+	// In this order, so that a new subscription is not marked as refused.
+	w.noteRefusal()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.sub == sub {
+		w.sub = nil
 	}
 }
 
@@ -113,6 +145,7 @@ func (w *watcher) syncSubscription(name string) {
 	ctx, cancel := context.WithTimeout(context.Background(), driver.TripLimit)
 	defer cancel()
 	switch {
+	case sub == nil: // connectLocked will subscribe
 	case wanted && !requested:
 		// If the connection was dead, go-redis has opened a new one without this channel.
 		if sub.Subscribe(ctx, name) != nil {
@@ -133,6 +166,7 @@ func (w *watcher) receive(sub *redis.PubSub) {
 			pinged = false
 			w.dispatch(msg)
 		case errors.Is(err, redis.ErrClosed):
+			w.dropClosed(sub)
 			return
 		case isReply(err):
 			pinged = false
