@@ -101,10 +101,11 @@ vet: ## Run go vet on all modules, and check the formatting
 	go vet work
 	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "run gofmt on: $$unformatted" >&2; exit 1; }
 
-# Outside the workspace a module gets the oldest versions that its go.mod allows. Races are not
-# reported, because that go-redis has one of its own between the connections of a Cluster client.
+# Outside the workspace a module gets the oldest versions that its go.mod allows. In that
+# go-redis, WithTimeout races with the set-up of a connection. The tests of the Redis backends create
+# stores on clients that are in use, so their races are not reported.
 .PHONY: oldest oldest-build oldest-store oldest-adapters $(NESTED:%=oldest-%)
-oldest oldest-redis: export GORACE := report_bugs=0
+oldest-store oldest-redis: export GORACE := report_bugs=0
 oldest: oldest-store oldest-adapters $(NESTED:%=oldest-%) ## Test the published modules with the oldest versions of their dependencies
 oldest-build:
 	GOWORK=off go build ./...
@@ -118,12 +119,14 @@ $(NESTED:%=oldest-%): oldest-%: oldest-build
 .PHONY: oldest-redis
 oldest-redis: servers ## Run all tests of the Redis backends with the oldest go-redis
 	GOWORK=off go test -vet=off -parallel 8 $(REDIS_PACKAGES)
+	GOWORK=off GORACE= go test -vet=off ./core/internal/redisstore -run '^TestClient_FirstConcurrentCallsOnCluster$$'
 
 # These versions need Go 1.26, so they have mod files of their own instead of being in the workspace.
+NEWEST_GO_REDIS := -tags=nomsgpack,goredis_newest -modfile internal/tools/go-redis-newest.mod
 .PHONY: newest
 newest: servers ## Test with the newest versions of dependencies that need a newer Go
 ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
-	GOWORK=off go test -vet=off -parallel 8 -tags=nomsgpack,goredis_newest -modfile internal/tools/go-redis-newest.mod $(REDIS_PACKAGES)
+	GOWORK=off go test -vet=off -parallel 8 $(NEWEST_GO_REDIS) $(REDIS_PACKAGES)
 	cd contrib/connectlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/connect-newest.mod .
 	cd contrib/fiberlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/fiber-newest.mod .
 else
@@ -131,8 +134,13 @@ else
 endif
 
 .PHONY: test-servers
-test-servers: ## Test on other versions of Redis and Valkey, and through PgBouncer
+test-servers: ## Test on other versions of Redis and Valkey, the newest go-redis on Redis 8, and PgBouncer
 	internal/tools/test-servers.sh
+ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
+	GOWORK=off LATCHKIT_SERVERS=8.8.0:redis internal/tools/test-servers.sh $(NEWEST_GO_REDIS) $(REDIS_PACKAGES)
+else
+	@echo 'SKIPPED: the newest go-redis needs Go 1.26' >&2
+endif
 	internal/tools/install-databases.sh postgres pgbouncer
 	LATCHKIT_DATABASES=pgbouncer go test -count=1 ./tests/sqllock
 
