@@ -73,6 +73,22 @@ func runSideBySide(t *testing.T, oldBinary, newBinary string) {
 		"GRPCReplay":     testGRPCReplay,
 	}
 
+	t.Run("redlock enrolled by the new process", func(t *testing.T) {
+		t.Parallel()
+
+		// The markers then have the servers' start times, which must not look like a loss of data.
+		d := startDeployment(t, "redlock")
+		newer := startPeer(t, newBinary, "new", d.backend, d.addrs)
+		newer.release(t, newer.acquire(t, "first start", "exclusive"))
+		rdb := d.servers[0].Client()
+		before := rdb.Get(t.Context(), "latchkit~node:memory").Val()
+
+		testExclusion(t, d, startPeer(t, oldBinary, "old", d.backend, d.addrs), newer, "k")
+		if after := rdb.Get(t.Context(), "latchkit~node:memory").Val(); after != before || !strings.Contains(before, "@") {
+			t.Errorf("the marker was %q and is %q, want the same one with a start time", before, after)
+		}
+	})
+
 	for _, backend := range []string{"redis", "cluster", "redlock", "timestamp"} {
 		t.Run(backend, func(t *testing.T) {
 			t.Parallel()
