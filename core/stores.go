@@ -85,5 +85,6 @@ func WithNodeTimeout(d time.Duration) RedLockOption { return redlock.WithNodeTim
 func WithMaxTTL(d time.Duration) RedLockOption { return redlock.WithMaxTTL(d) }
 
 // WithStrictRestart quarantines empty nodes even if all of them are empty. A simultaneous restart
-// of all nodes is then safe, but a first start takes the maximum TTL.
+// of all nodes is then safe, but a first start takes the maximum TTL. It also counts every
+// quarantine from the discovery of the loss, and not from the server's start.
 func WithStrictRestart() RedLockOption { return redlock.WithStrictRestart() }
