@@ -51,6 +51,7 @@ type waiter struct {
 	arrived    time.Time
 	outer      *scope // the leases under which Acquire was called
 	wakeup     chan transition
+	resumption *resumption // nil unless it is a call of Resume
 
 	key            *keyState // nil until it has entered
 	state          waiterState
@@ -121,11 +122,13 @@ func (w *waiter) acquire() (*Lease, error) {
 	}
 
 	w.outer = scopeOf(w.ctx)
-	if lease, err := w.reenter(); lease != nil || err != nil {
-		return lease, err
-	}
-	if err := w.joinRemoteHold(); err != nil {
-		return nil, err
+	if w.resumption == nil {
+		if lease, err := w.reenter(); lease != nil || err != nil {
+			return lease, err
+		}
+		if err := w.joinRemoteHold(); err != nil {
+			return nil, err
+		}
 	}
 
 	w.ctxDone = w.ctx.Done()
@@ -273,7 +276,7 @@ func (w *waiter) attempt() (driver.Grant, error) {
 
 	// A context that cannot end needs no second goroutine.
 	if w.ctxDone == nil {
-		return w.locks.callAcquire(w.backendCtx, w.Hold)
+		return w.locks.callAttempt(w.backendCtx, w.Hold, w.resumption)
 	}
 	select {
 	case <-w.ctxDone:
@@ -282,10 +285,10 @@ func (w *waiter) attempt() (driver.Grant, error) {
 	}
 
 	// The goroutine must not use w, which may be reused before the reply arrives.
-	locks, ctx := w.locks, context.WithoutCancel(w.backendCtx)
+	locks, ctx, resumption := w.locks, context.WithoutCancel(w.backendCtx), w.resumption
 	call := &pendingAcquire{hold: w.Hold, done: make(chan struct{})}
 	stack.Go(func() {
-		call.grant, call.err = locks.callAcquire(ctx, call.hold)
+		call.grant, call.err = locks.callAttempt(ctx, call.hold, resumption)
 		close(call.done)
 	})
 

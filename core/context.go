@@ -1,6 +1,10 @@
 package core
 
-import "context"
+import (
+	"context"
+
+	"github.com/latchkit/latchkit/internal/keptkey"
+)
 
 // withScope returns a cancelable child of parent that carries s. It calls methods of parent, which
 // may be user code, so Locks.mu must not be held. The cancel function calls none, so the engine can
@@ -27,7 +31,7 @@ func (c *scopeContext) Done() <-chan struct{} { return c.done }
 
 func (c *scopeContext) Value(key any) any {
 	switch key {
-	case scopeKey{}:
+	case scopeKey{}, keptkey.ContextKey{}:
 		return c.scope
 	case cancelParentKey:
 		return c.cancelParent

@@ -46,6 +46,9 @@ func (h *hold) heapIndex() *int32       { return &h.index }
 // activeLocked reports whether the hold is neither released nor lost.
 func (h *hold) activeLocked() bool { return h.lost == nil && len(h.leases) > 0 }
 
+// isGuest reports whether the hold has joined an exported one, whose holder decides how the work ends.
+func (h *hold) isGuest() bool { return h.Join != "" && !h.Resumed }
+
 // leaseDeadline returns the local deadline of a lock that was requested at sent. It allows for the
 // backend's clock to run 1 % and 2 ms ahead.
 func leaseDeadline(sent time.Time, ttl time.Duration) time.Time {
@@ -125,12 +128,15 @@ func (h *hold) conflictsWith(other *hold) bool {
 // mayHaveJoined reports whether h has joined the exported hold that other belongs to. Without
 // fencing tokens there is no way to tell, and it assumes so.
 func (h *hold) mayHaveJoined(other *hold) bool {
+	if h.Resumed {
+		return other.isGuest() // the guests of a transferred lease stay
+	}
 	return h.Join != "" && (h.Fence == other.Fence || h.Fence == 0)
 }
 
 // updateBlockerLocked records whether the hold excludes all other callers of this process.
 func (h *hold) updateBlockerLocked() {
-	exclusive := h.Kind == Exclusive && h.Join == "" && !h.grant.Open
+	exclusive := h.Kind == Exclusive && !h.isGuest() && !h.grant.Open
 	if exclusive && h.activeLocked() {
 		h.key.blocker = h
 	} else if h.key.blocker == h {

@@ -16,7 +16,7 @@ func TestImportsPointDown(t *testing.T) {
 		t.Fatal(stores, err)
 	}
 	allowed := map[string][]string{
-		".":      {module + "core/driver", module + "core/internal/", module + "internal/jsonvalue", module + "internal/plain", module + "internal/usercode", module + "internal/stack", "github.com/redis/go-redis/v9"},
+		".":      {module + "core/driver", module + "core/internal/", module + "internal/jsonvalue", module + "internal/keptkey", module + "internal/plain", module + "internal/usercode", module + "internal/stack", "github.com/redis/go-redis/v9"},
 		"driver": {module + "internal/plain"},
 	}
 	for _, store := range stores {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -34,6 +35,10 @@ func (locks *Locks) Inspect(ctx context.Context, key string) (Info, error) {
 	defer locks.unlock()
 	if ks := locks.keys[fullKey]; ks != nil {
 		ks.markLocalHoldersLocked(info.Holders)
+	}
+	for i := range info.Holders {
+		holder := &info.Holders[i]
+		holder.Label, holder.Transferred = strings.CutPrefix(holder.Label, transferredLabel)
 	}
 	return info, nil
 }

@@ -29,6 +29,8 @@ type Lease struct {
 	index       int32 // in hold.leases
 	reentrant   bool  // it re-entered another lease
 	released    bool
+	transferred bool // it was released by Transfer
+	kept        bool // its key will be completed; see markKept
 	overdue     bool // its WithMaxHold has passed
 	awaited     bool // see markAwaitedLocked
 }
@@ -122,7 +124,8 @@ func (l *Lease) Degraded() bool {
 // protected work under it. [FromContext] finds the lease in it.
 //
 // [context.Cause] returns [ErrReleased], [ErrLost], [ErrMaxHold], [ErrClosed] or the parent's cause.
-// Canceling the parent does not release the lease.
+// Canceling the parent does not release the lease. After [Lease.Transfer] the context lasts until
+// Release is called.
 func (l *Lease) Context() context.Context {
 	if l == nil || l.parent == nil {
 		return context.Background()
@@ -233,6 +236,9 @@ func (l *Lease) pin() error {
 
 // checkHeldLocked returns an error if the lease is released or lost.
 func (l *Lease) checkHeldLocked() error {
+	if l.transferred {
+		return fmt.Errorf("%w: %s was transferred", ErrNotHeld, driver.Quote(l.Key()))
+	}
 	if l.released {
 		return fmt.Errorf("%w: %s was already released", ErrNotHeld, driver.Quote(l.Key()))
 	}

@@ -18,6 +18,7 @@ import (
 //   - A granted lock is a hold (hold.go) with one or more leases (lease.go, reenter.go). It is renewed
 //     (renewal.go) until it is released (release.go), handed off (handoff.go) or lost.
 //     Optionally the release does not wait for its reply (async_release.go).
+//   - A lock moves to another process through a parked hold (transfer.go, resume.go).
 //   - Backend calls that no caller waits for are cleanups (cleanup.go): they roll back an attempt
 //     (rollback.go) or store a result (completion.go).
 
@@ -59,8 +60,9 @@ type Locks struct {
 
 	backendEvents eventQueue
 	breakers      map[string]Breaker
-	losses        []LostLease // oldest first
-	recentLosses  int         // losses in the current log interval
+	losses        []LostLease        // oldest first
+	recentLosses  int                // losses in the current log interval
+	transfers     []TransferredLease // oldest first
 }
 
 type engineState uint8

@@ -56,6 +56,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 		return value, err
 	}
 
+	lease.markKept()
 	err = lease.runAndRelease(ctx, func(work context.Context) (err error) {
 		if value, err = fn(work); err != nil {
 			return err

@@ -19,7 +19,7 @@ const minResultKeep = 5 * time.Second
 //
 // The errors are:
 //   - [ErrLost] if the lease had already ended. Another holder's lock is not touched.
-//   - [ErrNotHeld] if the lease was already released.
+//   - [ErrNotHeld] if the lease was already released or transferred.
 //   - [ErrUnavailable] if the backend could not be reached. The engine retries until the TTL ends.
 //   - [ErrDenied] if the server refused. The key stays locked until the TTL ends.
 func (l *Lease) Release(ctx context.Context) error { return l.release(ctx, driver.After{}) }
@@ -107,13 +107,14 @@ func (l *Lease) release(ctx context.Context, after driver.After) error {
 func (l *Lease) releaseLocked(after driver.After) (releaseStep, error) {
 	h := l.hold
 	if err := l.checkHeldLocked(); l.released { // a lost lease must still be released once
+		l.cancelLocked(ErrReleased) // Transfer leaves the context alive
 		return releaseDone, err
 	}
 	l.released = true
 	l.cancelLocked(ErrReleased)
 
 	// An inner lease knows only a part of the work, which may yet fail.
-	decidesOutcome := !l.reentrant && h.Join == ""
+	decidesOutcome := !l.reentrant && !h.isGuest()
 	if decidesOutcome && after.Keep > 0 {
 		h.after = &driver.After{Keep: after.Keep, Result: after.Result}
 	}

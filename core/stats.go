@@ -138,6 +138,33 @@ func (locks *Locks) recordLossLocked(h *hold, reason string) {
 	locks.logLossLocked(lost)
 }
 
+// TransferredLease describes a hold that ended with [Lease.Transfer].
+type TransferredLease struct {
+	HeldLease // as it was at the time
+	At        time.Time
+	Until     time.Time // when the key becomes free unless a worker has resumed it
+}
+
+const maxTransfers = 100
+
+// Transfers returns the last 100 holds that this engine has transferred, newest first. The engine does
+// not know whether they have been resumed; [Locks.Inspect] shows that.
+func (locks *Locks) Transfers() []TransferredLease {
+	locks.mu.Lock()
+	defer locks.unlock()
+	all := slices.Clone(locks.transfers)
+	slices.Reverse(all)
+	return all
+}
+
+// recordTransferLocked adds a lease that parked has replaced to Transfers.
+func (locks *Locks) recordTransferLocked(held HeldLease, parked driver.Hold) {
+	if len(locks.transfers) == maxTransfers {
+		locks.transfers = locks.transfers[1:]
+	}
+	locks.transfers = append(locks.transfers, TransferredLease{held, parked.Since, parked.Since.Add(parked.TTL)})
+}
+
 // Breaker is the state of the circuit breaker for one node of the backend.
 type Breaker struct {
 	Node  string    // empty if there is only one node

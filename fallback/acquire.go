@@ -13,6 +13,9 @@ const degradedReason = "open"
 
 // Acquire implements [driver.Backend].
 func (b *Backend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	if h.Parked || h.Resumed {
+		return b.acquireTransfer(ctx, h)
+	}
 	return b.route(ctx, h, b.acquireRemote, b.acquireLocalLocked)
 }
 

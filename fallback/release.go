@@ -48,6 +48,9 @@ var errReleaseTimeout = fmt.Errorf("%w: the backend did not confirm the release 
 // It returns within [driver.TripLimit] even during a resync, or if a custom backend blocks. The
 // release then goes on in the background.
 func (b *Backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
+	if h.Parked {
+		return b.callRelease(ctx, h, after)
+	}
 	r := release{hold: h, after: after, isRetry: after.Late}
 
 	// A goroutine would double the fallback's cost, so it is used only if the call could overrun.

@@ -24,6 +24,11 @@ func isBuiltIn(b driver.Backend) bool {
 var errBackendPanic = fmt.Errorf("%w: it panicked; the log has the stack trace", driver.ErrInconclusive)
 
 func (b *Backend) callAcquire(ctx context.Context, h driver.Hold) (grant driver.Grant, err error) {
+	// A resumed hold that is acquired again after an outage has no parked hold left to join.
+	if h.Resumed && h.Fence > 0 {
+		h.Join, h.Resumed = "", false
+	}
+
 	err = errBackendPanic
 	b.guard.Call("Backend.Acquire", func() { grant, err = b.remote.Acquire(ctx, h) })
 	return grant, err

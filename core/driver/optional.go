@@ -64,6 +64,10 @@ type Holder struct {
 	Fence     int64         // 0 if unknown
 	Count     int           // number of leases on the hold if known; at least 1
 	Here      bool          // held by this engine
+
+	// Transferred is set if the holder has transferred the lock and no worker has resumed it yet. The
+	// engine sets it; a backend does not.
+	Transferred bool
 }
 
 // Waiter describes one caller that waits for a key.

@@ -42,6 +42,8 @@ var tests = []struct {
 	{"Fair_SkipsDeadWaiters", fairDeadWaiter},
 	{"FairKeepsPlacesWhileTheKeyIsHeld", fairPause},
 	{"Join", join},
+	{"Parked_OneReleaseSucceeds", parkedOneRelease},
+	{"Parked_Expires", parkedExpires},
 	{"ReplicasOrNoHold", replicas},
 	{"Inspect_Holders", inspect},
 	{"Inspect_Waiters", inspectWaiters},

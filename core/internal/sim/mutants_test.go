@@ -52,8 +52,8 @@ var mutants = []mutant{
 			{"core/locks.go", "\tepoch        time.Time", "\tone chan struct{}\n\tepoch time.Time"},
 			{"core/locks.go", "\tlocks.changed.L = &locks.mu\n",
 				"\tlocks.changed.L, locks.one = &locks.mu, make(chan struct{}, 1)\n"},
-			{"core/acquire.go", "\t\tcall.grant, call.err = locks.callAcquire(ctx, call.hold)\n",
-				"\t\tlocks.one <- struct{}{}\n\t\tcall.grant, call.err = locks.callAcquire(ctx, call.hold)\n\t\t<-locks.one\n"},
+			{"core/acquire.go", "\t\tcall.grant, call.err = locks.callAttempt(ctx, call.hold, resumption)\n",
+				"\t\tlocks.one <- struct{}{}\n\t\tcall.grant, call.err = locks.callAttempt(ctx, call.hold, resumption)\n\t\t<-locks.one\n"},
 		},
 	},
 	{
@@ -111,7 +111,7 @@ var mutants = []mutant{
 	{
 		"a nested Once completes the outer one with its own value",
 		[]edit{
-			{"core/release.go", "!l.reentrant && h.Join == \"\"", "true"},
+			{"core/release.go", "!l.reentrant && !h.isGuest()", "true"},
 		},
 	},
 	{
