@@ -335,3 +335,34 @@ func TestDebugOnlyReads(t *testing.T) {
 	}()
 	httplock.DebugHandler(nil)
 }
+
+func TestDebugHandler_Transfers(t *testing.T) {
+	locks := debugLocks(t, core.Local())
+	var token string
+	for i := range 101 {
+		var err error
+		if token, err = mustAcquire(t, locks, fmt.Sprintf("<order:%d>", i)).Transfer(t.Context(), time.Hour); err != nil {
+			t.Fatal(err)
+		}
+	}
+	h := httplock.DebugHandler(locks)
+
+	body := page(t, h, "/?q=order:100", browser).Body.String()
+	_, section, _ := strings.Cut(body, "Recently transferred")
+	if !strings.Contains(section, "&lt;order:100&gt;") || strings.Contains(body, "order:99") || strings.Contains(body, token) {
+		t.Errorf("the page is:\n%s", body)
+	}
+
+	var view struct {
+		Transferred []struct {
+			Key, Label string
+			At, Until  time.Time
+		}
+	}
+	if err := json.Unmarshal(page(t, h, "/", "application/json").Body.Bytes(), &view); err != nil || len(view.Transferred) != 100 {
+		t.Fatalf("%d transfers: %v", len(view.Transferred), err)
+	}
+	if newest := view.Transferred[0]; newest.Key != "<order:100>" || newest.Label != "web-1" || newest.Until.Sub(newest.At) != time.Hour {
+		t.Errorf("the newest is %+v", newest)
+	}
+}

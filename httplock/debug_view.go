@@ -15,13 +15,14 @@ import (
 
 // debugView is the JSON document, and the data of debug/page.html.
 type debugView struct {
-	At       time.Time      `json:"at"`
-	Process  string         `json:"process"`
-	Query    string         `json:"query,omitempty"`
-	Leases   []debugLease   `json:"leases"`
-	Waiting  []debugWaiting `json:"waiting"`
-	Losses   []debugLoss    `json:"losses"`
-	Breakers []debugBreaker `json:"breakers"`
+	At          time.Time       `json:"at"`
+	Process     string          `json:"process"`
+	Query       string          `json:"query,omitempty"`
+	Leases      []debugLease    `json:"leases"`
+	Waiting     []debugWaiting  `json:"waiting"`
+	Losses      []debugLoss     `json:"losses"`
+	Transferred []debugTransfer `json:"transferred,omitempty"`
+	Breakers    []debugBreaker  `json:"breakers"`
 }
 
 // debugKey is a key after WithDebugKeys.
@@ -82,6 +83,16 @@ type debugLoss struct {
 	Reason  string    `json:"reason"`
 }
 
+type debugTransfer struct {
+	debugKey
+	Kind    string    `json:"kind"`
+	Label   string    `json:"label"`
+	Request string    `json:"request,omitempty"`
+	Fence   int64     `json:"fence,omitempty"`
+	At      time.Time `json:"at"`
+	Until   time.Time `json:"until"` // when the token expires
+}
+
 type debugBreaker struct {
 	Node  string     `json:"node"`
 	State string     `json:"state"`
@@ -111,7 +122,7 @@ func (h *debugHandler) search(query string) *debugView {
 	})
 
 	// A key from redis-cli begins with the prefix, which the page does not know.
-	if query != "" && len(v.Leases)+len(v.Waiting)+len(v.Losses) == 0 {
+	if query != "" && len(v.Leases)+len(v.Waiting)+len(v.Losses)+len(v.Transferred) == 0 {
 		v = h.snapshot(func(key debugKey, _ ...string) bool {
 			return slices.ContainsFunc(terms, func(term string) bool { return isPrefixed(term, key.raw) })
 		})
@@ -164,6 +175,15 @@ func (h *debugHandler) snapshot(matches debugFilter) *debugView {
 			v.Losses = append(v.Losses, debugLoss{
 				debugKey: key, Kind: l.Kind.String(), Label: l.Label, Request: request,
 				Fence: l.Fence, At: l.At, Held: seconds(l.Age()), Reason: l.Reason,
+			})
+		}
+	}
+
+	for _, l := range h.locks.Transfers() {
+		if key, request := h.key(l.Key), plain.Request(l.Note); matches(key, l.Label, request) {
+			v.Transferred = append(v.Transferred, debugTransfer{
+				debugKey: key, Kind: l.Kind.String(), Label: l.Label, Request: request,
+				Fence: l.Fence, At: l.At, Until: l.Until,
 			})
 		}
 	}

@@ -109,6 +109,30 @@ func TestList_AllModes(t *testing.T) {
 	})
 }
 
+func TestTransferredLock(t *testing.T) {
+	withRedis(t, func(t *testing.T, addr string, _ *redis.Client, locks *core.Locks) {
+		token, err := mustAcquire(t, locks, "order:42").Transfer(t.Context(), time.Hour)
+		if err != nil {
+			t.Fatal(err)
+		}
+		wantOutput := func(command, pattern string) {
+			t.Helper()
+			out, err := lockctl(t, addr, "", strings.Fields(command)...)
+			if err != nil || !regexp.MustCompile(pattern).MatchString(out) {
+				t.Errorf("%s: %v, want %s in:\n%s", command, err, pattern, out)
+			}
+		}
+		wantOutput("ls", `order:42 +transferred +web-1/4711 `)
+		wantOutput("show order:42", `(?s)state +transferred, exclusive.*sent by +web-1/4711\n`)
+		wantOutput("show order:42 -json", `"transferred": ?true`)
+
+		if _, err := locks.Resume(t.Context(), token, core.WithLabel("worker-1/7")); err != nil {
+			t.Fatal(err)
+		}
+		wantOutput("ls", `order:42 +exclusive +worker-1/7 `)
+	})
+}
+
 // startWaiter makes another process wait for key until stop is called.
 func startWaiter(t *testing.T, rdb *redis.Client, key string, opts ...core.Option) (stop func()) {
 	t.Helper()

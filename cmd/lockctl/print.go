@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -40,10 +41,11 @@ type entry struct {
 }
 
 type holder struct {
-	Label     string     `json:"label"`
-	Request   string     `json:"request,omitempty"` // trace ID
-	Since     *time.Time `json:"since,omitempty"`
-	Remaining float64    `json:"remaining"`
+	Label       string     `json:"label"`
+	Request     string     `json:"request,omitempty"` // trace ID
+	Since       *time.Time `json:"since,omitempty"`
+	Remaining   float64    `json:"remaining"`
+	Transferred bool       `json:"transferred,omitempty"` // and not yet resumed
 }
 
 type waiter struct {
@@ -56,7 +58,7 @@ func describe(info core.Info, similar []hint) entry {
 	e := entry{jsonKey: newJSONKey(info.Key), Held: info.Held, Completed: info.Completed, Foreign: info.Foreign, Kind: info.Kind.String(),
 		Waiters: info.Waiters, Answer: info.Answer, Holders: []holder{}, Similar: similar}
 	for _, h := range info.Holders {
-		shown := holder{Label: h.Label, Request: plain.Request(h.Note), Remaining: h.Remaining.Seconds()}
+		shown := holder{Label: h.Label, Request: plain.Request(h.Note), Remaining: h.Remaining.Seconds(), Transferred: h.Transferred}
 		if !h.Since.IsZero() {
 			shown.Since = &h.Since
 		}
@@ -91,8 +93,11 @@ func printLocks(out io.Writer, all []core.Info, maxLines int) error {
 
 func row(info core.Info) []string {
 	kind := info.Kind.String()
-	if info.Completed {
+	switch {
+	case info.Completed:
 		kind = "done"
+	case isTransferred(info):
+		kind = "transferred"
 	}
 	var first core.Holder
 	label := ""
@@ -105,6 +110,11 @@ func row(info core.Info) []string {
 	}
 	return []string{plain.Key(info.Key), kind, label, age(first.Since), plain.Duration(first.Remaining), waiters(info),
 		cmp.Or(plain.Request(first.Note), "-")}
+}
+
+// isTransferred reports whether the key is held only for workers that have not resumed it yet.
+func isTransferred(info core.Info) bool {
+	return len(info.Holders) > 0 && !slices.ContainsFunc(info.Holders, func(h core.Holder) bool { return !h.Transferred })
 }
 
 func age(since time.Time) string {
@@ -130,11 +140,14 @@ func printLock(out io.Writer, info core.Info) error {
 	if info.Held || info.Waiters > 0 {
 		lines = append(lines, [2]string{"waiting", waiting(info)})
 	}
-	role := "holder"
-	if info.Completed {
-		role = "done by"
-	}
 	for _, h := range info.Holders {
+		role := "holder"
+		switch {
+		case info.Completed:
+			role = "done by"
+		case h.Transferred:
+			role = "sent by"
+		}
 		lines = append(lines, [2]string{}, [2]string{role, cmp.Or(plain.Text(h.Label, 0), "?")}, [2]string{"request", request(info, h.Note)},
 			[2]string{"since", since(h.Since)}, [2]string{"left", plain.Duration(h.Remaining)})
 	}
@@ -168,6 +181,8 @@ func state(info core.Info) string {
 		return "held by another library"
 	case info.Completed:
 		return "done: the work has completed, and the key is blocked for the time left"
+	case isTransferred(info):
+		return "transferred, " + info.Kind.String() + ": locked for the time left, unless a worker resumes it"
 	case info.Held:
 		return "held, " + info.Kind.String()
 	default:
