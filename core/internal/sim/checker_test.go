@@ -20,6 +20,7 @@ type checker struct {
 	roundTrip         time.Duration // the longest round trip without a fault
 	attemptsPerAction int           // the attempts allowed for each user action
 	stop              context.CancelFunc
+	jobs              chan *job // the queue between the users that transfer and those that resume
 
 	mu        sync.Mutex
 	keys      map[string]*key
@@ -34,6 +35,7 @@ type checker struct {
 
 func newChecker(c config) *checker {
 	ck := &checker{roundTrip: 6 * c.delay, attemptsPerAction: 100, keys: map[string]*key{}, truth: record{granted: map[string]time.Time{}, forced: map[string]time.Time{}}}
+	ck.jobs, ck.truth.unparked = make(chan *job, 100), map[string]int{}
 	if c.redlock {
 		ck.roundTrip = 40 * time.Millisecond // callers that split the votes retry for up to 250 ms
 		ck.attemptsPerAction *= 5
@@ -43,9 +45,10 @@ func newChecker(c config) *checker {
 
 // record is what really happened to holds on the servers. It is guarded by checker.mu.
 type record struct {
-	granted map[string]time.Time // by owner: when a server first granted it
-	forced  map[string]time.Time // by key: when it was last forced
-	forgot  time.Time            // when the server last lost its data
+	granted  map[string]time.Time // by owner: when a server first granted it
+	forced   map[string]time.Time // by key: when it was last forced
+	unparked map[string]int       // by the owner that transferred: how often its parked hold was released
+	forgot   time.Time            // when the server last lost its data
 }
 
 // lost reports whether owner's hold of key may have been lost or forced since it was granted.
@@ -82,6 +85,7 @@ type claim struct {
 	lease    *core.Lease
 	until    time.Time // the lease must last until then unless it is released
 	leaving  bool      // Release was called
+	outdated bool      // it was resumed from a hold that may have been lost
 
 	blockedUntil time.Time // when its WaitStart returns; zero unless that blocks
 }
@@ -288,7 +292,7 @@ func (ck *checker) checkLossNoticed(c *claim) {
 // mayOverlap reports whether others may hold the key beside c: its lock was forced or lost, or a
 // fallback granted it.
 func (ck *checker) mayOverlap(c *claim) bool {
-	return c.lease.Degraded() || ck.truth.lost(c.key, c.lease.Owner())
+	return c.lease.Degraded() || c.outdated || ck.truth.lost(c.key, c.lease.Owner())
 }
 
 // trusted reports whether the holder may rely on the lease.

@@ -8,8 +8,8 @@
 // the backend of core.Local. checker_test.go checks:
 //
 //   - Safety. Conflicting leases with live contexts never overlap, fencing tokens grow, and Once runs
-//     once and returns its own value. The documented exceptions apply: data loss, ForceRelease and a
-//     fallback during an outage.
+//     once and returns its own value. A transfer token works once (transfer_test.go). The documented
+//     exceptions apply: data loss, ForceRelease and a fallback during an outage.
 //   - Liveness, once the effects of a fault are over. A waiter takes a free key at once, permits are
 //     granted in order, a caller is refused only because of another, a renewed lease is never lost, a
 //     forced lease notices it in time, and nothing is left in memory or on the servers at the end.

@@ -261,10 +261,16 @@ func (l *link) Release(ctx context.Context, h driver.Hold, after driver.After) (
 		if err == nil && !l.server.node {
 			l.server.checker.onServerRelease(h.Key.Name, h.Owner)
 		}
+		if err == nil && h.Parked {
+			l.server.checker.onServerUnpark(h.Join)
+		}
 		return others, err
 	})
 	if resent && errors.Is(err, driver.ErrLost) {
 		err = nil // an earlier one has ended it
+		if h.Parked {
+			err = driver.ErrInconclusive // or another worker has
+		}
 	}
 	return others, err
 }

@@ -142,6 +142,7 @@ func (u *user) idle(d time.Duration) {
 }
 
 func (u *user) act() {
+	u.resume()
 	switch a := u.randomRequest(); {
 	case u.chance(u.forces):
 		u.force(a.key)
@@ -217,6 +218,10 @@ func (u *user) hold(a request) {
 		return
 	}
 	u.work(c.all[0])
+	canTransfer := u.kinds > 0 && !u.redlock && a.kind != core.Limited
+	if canTransfer && u.chance(0.05) && u.transfer(c.all[0]) {
+		return
+	}
 	keep := time.Duration(0)
 	if u.chance(0.02) {
 		keep = u.randomDuration(time.Second)
