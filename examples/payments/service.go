@@ -85,12 +85,13 @@ func newRouter(locks *core.Locks, pay payFunc) http.Handler {
 	r := gin.New()
 	r.Use(gin.Recovery())
 
-	// The outer middleware replays the response to a retry. The inner one runs the payments of one
-	// order one at a time; Int gives /orders/042 and /orders/42 the same lock.
-	submission := ginlock.Join(currentUser, ginlock.Header("Idempotency-Key"))
+	// On every route, a retry with the same Idempotency-Key gets the first response.
 	wait := ginlock.WithAcquire(core.WithWait(10 * time.Second))
+	r.Use(ginlock.Idempotency(currentUser, idempotencyWindow, wait, ginlock.WithLocker(locks)))
+
+	// The payments of one order run one at a time. Int gives /orders/042 and /orders/42 the same lock.
 	r.POST("/orders/:order/payments",
-		ginlock.By(submission, ginlock.WithReplay(idempotencyWindow), wait, ginlock.WithLocker(locks)),
+		requireIdempotencyKey,
 		ginlock.By(ginlock.Int(ginlock.Param("order")), wait, ginlock.WithLocker(locks)),
 		func(c *gin.Context) { handlePayment(c, pay) })
 	return r
@@ -99,6 +100,14 @@ func newRouter(locks *core.Locks, pay payFunc) http.Handler {
 // currentUser stands for your authentication. Without the user in the key, a stranger who knows an
 // idempotency key would get its response.
 func currentUser(*gin.Context) (string, error) { return "user:7", nil }
+
+// requireIdempotencyKey refuses the requests that Idempotency lets pass. An order may have several
+// payments, so without a key a retry could not be told from the next one.
+func requireIdempotencyKey(c *gin.Context) {
+	if _, err := ginlock.Header("Idempotency-Key")(c); err != nil {
+		c.AbortWithStatusJSON(http.StatusBadRequest, gin.H{"error": "a payment needs an Idempotency-Key header"})
+	}
+}
 
 func handlePayment(c *gin.Context, pay payFunc) {
 	order, err := strconv.ParseInt(c.Param("order"), 10, 64)
