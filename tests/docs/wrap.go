@@ -52,7 +52,7 @@ func makeReport(ctx context.Context) (string, error) { return "42 orders", ctx.E
 
 // frameworks add declarations to a fragment: those of the first package that it uses.
 var frameworks = []struct{ name, code string }{
-	{"ginlock", "var r *gin.Engine\nvar pay, create, checkout, buy gin.HandlerFunc\nvar theShop, user ginlock.KeyFunc\nvar wait ginlock.Option\n"},
+	{"ginlock", "var r *gin.Engine\nvar auth, pay, create, checkout, buy gin.HandlerFunc\nvar theShop, user ginlock.KeyFunc\nvar wait ginlock.Option\n"},
 	{"gin", "var r *gin.Engine\nvar pay gin.HandlerFunc\n"},
 	{"echolock", "var e *echo.Echo\nvar pay echo.HandlerFunc\n"},
 	{"echo5lock", "var e *echo5.Echo\nvar pay echo5.HandlerFunc\n"},
