@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/keptkey"
 	"github.com/latchkit/latchkit/internal/stack"
 )
 
@@ -156,6 +157,9 @@ func (a *Admission) acquire(i int, key, fingerprint string, mayWait bool) error 
 	}
 
 	a.leases[i], a.ctx = lease, lease.Context()
+	if i == 0 && (g.Replay > 0 || g.Cooldown > 0) {
+		keptkey.Mark(a.ctx)
+	}
 	if g.RefuseDegraded && lease.Degraded() {
 		return errDegraded
 	}

@@ -60,8 +60,13 @@ func (service) EmptyCall(context.Context, *shop.Empty) (*shop.Empty, error) {
 
 func serve(t *testing.T, opts ...grpc.ServerOption) shop.TestServiceClient {
 	t.Helper()
+	return serveService(t, service{}, opts...)
+}
+
+func serveService(t *testing.T, handler shop.TestServiceServer, opts ...grpc.ServerOption) shop.TestServiceClient {
+	t.Helper()
 	server := grpc.NewServer(opts...)
-	shop.RegisterTestServiceServer(server, service{})
+	shop.RegisterTestServiceServer(server, handler)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
