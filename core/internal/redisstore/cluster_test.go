@@ -129,9 +129,9 @@ func TestAcquire_TooFewReplicas(t *testing.T) {
 			h.Replicas, h.ReplicaTimeout = 2, 900*time.Millisecond // longer than the reply timeout
 			waiting.Go(func() {
 				within(t, 1500*time.Millisecond, func() {
-					if _, err := store.Acquire(t.Context(), h); !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "0 of 2 replicas") {
-						t.Errorf("%v, want that 0 of 2 replicas have it", err)
-					}
+					_, err := store.Acquire(t.Context(), h)
+					want(t, err, driver.ErrInconclusive)
+					wantText(t, err, "0 of 2 replicas")
 				})
 			})
 		}
@@ -232,9 +232,8 @@ func TestCluster_StuckMigration(t *testing.T) {
 		must(t, release(store, acquire(t, store, hold("{slot}a"))))
 		cluster.StartMigration("{slot}a")
 		_, err := store.Acquire(t.Context(), hold("{slot}a"))
-		if !errors.Is(err, driver.ErrInconclusive) || !strings.Contains(err.Error(), "TRYAGAIN") {
-			t.Error(err)
-		}
+		want(t, err, driver.ErrInconclusive)
+		wantText(t, err, "TRYAGAIN")
 	})
 }
 

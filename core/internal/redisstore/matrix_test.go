@@ -352,6 +352,12 @@ type healthyStore struct {
 	driver.Backend
 }
 
+func (s healthyStore) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, err := s.Backend.Acquire(ctx, h)
+	forbidOutage(s.t, err)
+	return grant, err
+}
+
 // retry repeats call while it is inconclusive. Finding a distant master and connecting to it takes
 // more than the 2 s of one call.
 func (s healthyStore) retry(call func() error) (err error) {

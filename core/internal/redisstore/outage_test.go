@@ -197,9 +197,7 @@ func TestNoOutage_SentinelsFail(t *testing.T) {
 			for _, store := range []driver.Backend{used, open(t, set.Client())} {
 				all.Go(func() {
 					for range 2 {
-						if _, err := store.Acquire(t.Context(), hold(driver.NewOwner())); driver.IsOutage(err) {
-							t.Errorf("outage reported for a healthy master: %v", err)
-						}
+						forbidOutage(t, errorOf(store.Acquire(t.Context(), hold(driver.NewOwner()))))
 					}
 				})
 			}
@@ -223,7 +221,7 @@ func TestStaleConnections(t *testing.T) {
 			warm(t, store)
 			fillPool(t, rdb, idle)
 			must(t, server.Client().ClientKillByFilter(t.Context(), "TYPE", "normal").Err())
-			warm(t, store)
+			warm(t, healthyStore{t, store})
 		},
 		"failover behind one name": func(t testing.TB) {
 			servers := redistest.StartN(t, 2)
@@ -240,7 +238,7 @@ func TestStaleConnections(t *testing.T) {
 			fillPool(t, rdb, idle)
 			demote(t, servers[0], servers[1])
 			current.Store(servers[1])
-			warm(t, store)
+			warm(t, healthyStore{t, store})
 		},
 	})
 }
@@ -251,7 +249,7 @@ func TestSlowSetup(t *testing.T) {
 	server, cert := redistest.Start(t), redistest.NewCertificate(t)
 	check := func(t testing.TB, proxy *redistest.Proxy, distance time.Duration, configure func(*redis.Options)) {
 		proxy.Latency(distance)
-		store := open(t, proxy.NewClient(configure))
+		store := healthyStore{t, open(t, proxy.NewClient(configure))}
 		acquire(t, store, hold(t.Name()))
 		within(t, distance+noTimeout, func() { acquire(t, store, hold(t.Name()+"/second")) })
 	}
@@ -292,7 +290,7 @@ func TestSmallPoolUnderLoad(t *testing.T) {
 		tests[fmt.Sprint("pool of ", pool)] = func(t testing.TB) {
 			proxy := server.Proxy(t)
 			proxy.Latency(distance)
-			store := open(t, proxy.NewClient(func(o *redis.Options) { o.PoolSize = pool }))
+			store := healthyStore{t, open(t, proxy.NewClient(func(o *redis.Options) { o.PoolSize = pool }))}
 
 			var all sync.WaitGroup
 			var failed atomic.Int32
@@ -360,8 +358,11 @@ func TestCluster_FallbackServesFailedMaster(t *testing.T) {
 		wantLease := func(locks *core.Locks, key string, degraded bool) {
 			lease, err := locks.Acquire(t.Context(), key, core.WithWait(8*time.Second))
 			must(t, err)
-			if lease.Degraded() != degraded {
-				t.Errorf("%s: degraded is %v, want %v", key, lease.Degraded(), degraded)
+			if lease.Degraded() && !degraded {
+				redistest.Strict(t).Errorf("%s: the fallback serves a key of a healthy master", key)
+			}
+			if !lease.Degraded() && degraded {
+				t.Errorf("%s: the lease is not degraded", key)
 			}
 			must(t, lease.Release(t.Context()))
 		}
