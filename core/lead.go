@@ -45,9 +45,9 @@ const (
 //     Shorter periods, as during a rotation of credentials, are logged and retried every 1 to 2 s.
 //
 // While the backend is unavailable, Lead retries without a limit. If fn returns an error, Lead
-// releases the key and stands by again after a backoff that grows from 1 s to 1 min; wrap fn to log
-// its errors. If fn panics, the key is released and the panic continues. Lead waits for a cooldown
-// of [Lease.ReleaseAfter] to end.
+// releases the key and stands by again after a backoff that grows from 1 s to 1 min. Both are logged
+// at once, and then at most once a minute. If fn panics, the key is released and the panic
+// continues. Lead waits for a cooldown of [Lease.ReleaseAfter] to end.
 //
 // The options are those of [Locks.Acquire], except that [WithWait] has no effect. [WithShared] and
 // [WithLimit] allow several leaders at once.
@@ -92,6 +92,7 @@ type candidate struct {
 
 	campaigned      bool      // an attempt has been made
 	deniedSince     time.Time // zero unless the latest attempt was denied
+	failureLogged   time.Time // when logFailure last wrote a line
 	lastWorkErr     error
 	campaignBackoff leadBackoff
 	restartBackoff  leadBackoff
@@ -101,9 +102,10 @@ type candidate struct {
 // campaign, or finished and the result of Lead.
 func (c *candidate) campaign(ctx context.Context) (delay time.Duration, finished bool, err error) {
 	// The first attempt does not wait. That tells credentials that never worked from credentials
-	// that become stale while this process stands by.
+	// that become stale while this process stands by. Nor does an attempt after a denial, because a
+	// wait would hide that access has been restored.
 	first, wait := !c.campaigned, Forever
-	if first {
+	if first || !c.deniedSince.IsZero() {
 		c.campaigned, wait = true, 0
 	}
 
@@ -124,7 +126,7 @@ func (c *candidate) campaign(ctx context.Context) (delay time.Duration, finished
 		if c.isFinal(err, first) {
 			return 0, true, err
 		}
-		return c.delayAfterFailedAcquire(ctx, err, first), false, nil
+		return c.delayAfterFailedAcquire(ctx, err, wait), false, nil
 	}
 
 	c.deniedSince = time.Time{}
@@ -140,6 +142,9 @@ func (c *candidate) campaign(ctx context.Context) (delay time.Duration, finished
 	}
 
 	c.lastWorkErr = err
+	if ctx.Err() == nil {
+		c.logFailure(ctx, "latchkit: the leader's function failed and will run again", err, "check the cause of the error")
+	}
 	if time.Since(elected) > maxRestartBackoff {
 		c.restartBackoff.reset()
 	}
@@ -160,25 +165,39 @@ func (c *candidate) isFinal(err error, first bool) bool {
 }
 
 // delayAfterFailedAcquire records an error of Acquire that is not final, and returns the backoff.
-func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, first bool) time.Duration {
-	if first && errors.Is(err, ErrNotAcquired) {
-		return 0 // another process leads: start waiting
+func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, wait time.Duration) time.Duration {
+	if errors.Is(err, ErrDenied) {
+		if c.deniedSince.IsZero() {
+			c.deniedSince = time.Now()
+			c.campaignBackoff.reset()
+			c.warn(ctx, "latchkit: leader election was denied access and retries for a minute", err, "check the Redis credentials and ACL")
+		}
+		return c.campaignBackoff.next()
 	}
 
+	c.deniedSince = time.Time{}
 	switch {
-	case !errors.Is(err, ErrDenied):
-		c.deniedSince = time.Time{}
-	case c.deniedSince.IsZero():
-		c.deniedSince = time.Now()
-		c.campaignBackoff.reset()
-
-		guard := usercode.Guard{Logger: cmp.Or(c.logger, slog.Default())}
-		guard.Log(func(logger *slog.Logger) {
-			logger.WarnContext(ctx, "latchkit: leader election was denied access and retries for a minute",
-				keyAttr(c.key), "error", err, "next", "check the Redis credentials and ACL")
-		})
+	case wait == 0 && isAny(err, ErrNotAcquired, ErrUnavailable):
+		return 0 // start waiting, during which the engine logs an outage
+	case !errors.Is(err, ErrNotAcquired):
+		c.logFailure(ctx, "latchkit: leader election failed and is retried", err, "check the backend")
 	}
 	return c.campaignBackoff.next()
+}
+
+// logFailure logs why the work does not run, at most once in each stallLogInterval.
+func (c *candidate) logFailure(ctx context.Context, message string, err error, next string) {
+	if time.Since(c.failureLogged) >= stallLogInterval {
+		c.failureLogged = time.Now()
+		c.warn(ctx, message, err, next)
+	}
+}
+
+func (c *candidate) warn(ctx context.Context, message string, err error, next string) {
+	guard := usercode.Guard{Logger: cmp.Or(c.logger, slog.Default())}
+	guard.Log(func(logger *slog.Logger) {
+		logger.WarnContext(ctx, message, keyAttr(c.key), "error", err, "next", next)
+	})
 }
 
 // stopError returns the result of an election that was stopped from outside.

@@ -45,6 +45,18 @@ func TestLead_StaleCredentials(t *testing.T) {
 	})
 }
 
+func TestLead_TwoShortDenials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := core.Local()
+		leader := acquire(t, newLocks(t, backend), "job")
+		time.AfterFunc(10*time.Minute, func() { release(t, leader) })
+
+		deniedTwice := deniedBetween(deniedBetween(backend, 10*time.Second, 15*time.Second), 5*time.Minute, 5*time.Minute+5*time.Second)
+		standby := newLocks(t, deniedTwice, logTo(func([]byte) {}))
+		must(t, core.Lead(t.Context(), standby, "job", func(context.Context) error { return nil }))
+	})
+}
+
 func TestLead_RevokedCredentials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		backend := core.Local()

@@ -58,6 +58,8 @@ type Locks struct {
 	asyncReleases       int     // the active holds whose asynchronous release is in flight
 	failedReleaseLogged instant // when a failed asynchronous release was last logged
 
+	stalledWaitLogged time.Time // when an outage was last logged for a wait without a limit
+
 	backendEvents eventQueue
 	breakers      map[string]Breaker
 	losses        []LostLease        // oldest first

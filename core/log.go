@@ -15,6 +15,9 @@ const (
 	maxLossLinesPerSecond = 5
 
 	maxLoggedKey = 512 // bytes
+
+	// stallLogInterval is how often it is logged that work cannot run.
+	stallLogInterval = time.Minute
 )
 
 // lossAdvice says what to check for each loss reason.
@@ -85,6 +88,18 @@ func (locks *Locks) logFailedReleaseLocked(key string, err error) {
 	locks.warnLocked("latchkit: asynchronous release failed", keyAttr(key), slog.Any("error", err),
 		slog.String("next", "the key stays locked until a retry succeeds or its TTL ends: "+
 			"check Redis, and call Locks.Close before closing the client"))
+}
+
+// logStalledWaitLocked logs an outage for a caller that waits without a limit, such as a standby of
+// Lead. No error ever reports the outage to that caller.
+func (locks *Locks) logStalledWaitLocked(key string, err error) {
+	if time.Since(locks.stalledWaitLogged) < stallLogInterval {
+		return
+	}
+
+	locks.stalledWaitLogged = time.Now()
+	locks.warnLocked("latchkit: work is waiting, because no lock can be taken", keyAttr(key), slog.Any("error", err),
+		slog.String("next", "check Redis and the network; other keys may be waiting too"))
 }
 
 func (locks *Locks) warnLocked(message string, attrs ...slog.Attr) {

@@ -145,6 +145,10 @@ func (w *waiter) mayRetryPastCleanups() bool {
 // keepWaitingLocked parks a waiter whose attempt failed with err, unless that reply is out of date.
 func (w *waiter) keepWaitingLocked(err error) transition {
 	ks := w.key
+	if w.wait == Forever && errors.Is(err, ErrUnavailable) {
+		w.locks.logStalledWaitLocked(w.Key.Name, err)
+	}
+
 	delay := ks.retryDelayLocked(err, w.wait-time.Since(w.arrived))
 	if w.Replicas > 0 && errors.Is(err, ErrUnavailable) && !errors.Is(err, driver.ErrUnsent) {
 		w.moveToBackLocked()

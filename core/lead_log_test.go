@@ -1,0 +1,91 @@
+package core_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
+)
+
+var errRefused = fmt.Errorf("%w: connection refused", core.ErrUnavailable)
+
+// wantLogged sleeps for d, and then expects the log to have the key "job" with cause in n lines.
+func wantLogged(t *testing.T, log *logtest.Buffer, d time.Duration, cause string, n int) {
+	t.Helper()
+	time.Sleep(d)
+	got := 0
+	for line := range strings.Lines(log.String()) {
+		if strings.Contains(line, "key=job") && strings.Contains(line, cause) {
+			got++
+		}
+	}
+	if got != n {
+		t.Errorf("%d lines with %q, want %d:\n%s", got, cause, n, log)
+	}
+}
+
+func TestLead_LogsAnOutage(t *testing.T) {
+	for name, healthy := range map[string]time.Duration{"at the start": 0, "on a standby": time.Hour} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log, backend, outage := logtest.Capture(t), core.Local(), time.Now().Add(healthy)
+				defer release(t, acquire(t, newLocks(t, backend), "job"))
+				standby := newLocks(t, hookedBackend{backend, func(string, driver.Hold) error {
+					if elapsed := time.Since(outage); elapsed >= 0 && elapsed < 3*time.Minute {
+						return errRefused
+					}
+					return nil
+				}})
+				go core.Lead(t.Context(), standby, "job", func(context.Context) error { return nil })
+
+				wantLogged(t, log, healthy+5*time.Second, "connection refused", 1)
+				wantLogged(t, log, 50*time.Second, "connection refused", 1)
+				wantLogged(t, log, time.Hour, "connection refused", 3)
+			})
+		})
+	}
+}
+
+func TestLead_LogsErrorsOfAnotherLocker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := logtest.Capture(t)
+		broken := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) { return nil, errRefused })
+		go core.Lead(t.Context(), broken, "job", func(context.Context) error { return nil })
+
+		wantLogged(t, log, time.Second, "connection refused", 1)
+		wantLogged(t, log, 150*time.Second, "connection refused", 3)
+	})
+}
+
+func TestLead_LogsErrorsOfTheFunction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := logtest.Capture(t)
+		go core.Lead(t.Context(), newLocks(t, core.Local()), "job", func(context.Context) error { return errors.New("no database") })
+
+		wantLogged(t, log, time.Millisecond, "no database", 1)
+		wantLogged(t, log, 59*time.Second, "no database", 1)
+		wantLogged(t, log, 61*time.Second-time.Millisecond, "no database", 2)
+	})
+}
+
+func TestLead_LogsNeitherACooldownNorAShutdown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, locks := logtest.Capture(t), newLocks(t, core.Local())
+		must(t, acquire(t, locks, "job").ReleaseAfter(t.Context(), 2*time.Minute))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		wantErr(t, core.Lead(ctx, locks, "job", func(ctx context.Context) error {
+			<-ctx.Done()
+			return ctx.Err()
+		}), context.DeadlineExceeded)
+		wantLogged(t, log, 0, "", 0)
+	})
+}
