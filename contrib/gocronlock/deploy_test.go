@@ -209,8 +209,8 @@ func TestElector_StaleCredentials(t *testing.T) {
 		if runs := f.runs(); len(runs) != 1 || runs[0].machine != 2 {
 			t.Errorf("got runs %v, want one on the standby", runs)
 		}
-		if n := strings.Count(logged.String(), "leader election failed"); n != 1 {
-			t.Errorf("logged %d times, want once:\n%s", n, logged)
+		if n := strings.Count(logged.String(), "leader election failed"); n != 2 {
+			t.Errorf("logged %d times in two minutes, want twice:\n%s", n, logged)
 		}
 	})
 }

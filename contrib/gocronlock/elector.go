@@ -12,7 +12,6 @@ import (
 	"github.com/go-co-op/gocron/v2"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/usercode"
 )
 
 const (
@@ -45,9 +44,16 @@ type Elector struct {
 	firstOnce   sync.Once
 	stopping    context.Context // the context of NewElector
 
+	failures failureLog
+
 	mu      sync.Mutex
-	current *term // nil unless this machine is the leader
-	lastErr error // of the latest attempt, unless that found the key held
+	lease   context.Context // nil unless this machine is the leader
+	lastErr error           // of the latest attempt, unless that found the key held
+
+	// A run may outlast the lease under which it began.
+	runs             int           // those that began with Lock and have not ended
+	runsEnded        chan struct{} // closed while runs is 0
+	hasUntrackedRuns bool          // IsLeader has allowed a run
 }
 
 var (
@@ -55,24 +61,18 @@ var (
 	_ gocron.Locker  = (*Elector)(nil)
 )
 
-// A term is one period of leadership.
-type term struct {
-	lease context.Context
-	runs  sync.WaitGroup // those that began with Lock
-
-	hasUntrackedRuns bool // IsLeader has allowed a run; guarded by Elector.mu
-}
-
 // NewElector joins the election among all machines that use the same key. It takes part until ctx
 // ends or the engine behind locks is closed, and starts no run after that.
 //
 // If the leader dies, another machine takes over within the TTL and one poll. Runs that were due in
-// between are skipped. Errors such as stale credentials are retried every second, and logged once
-// with the default logger of log/slog.
+// between are skipped. Errors such as stale credentials are retried every second, and logged once a
+// minute with the default logger of log/slog. A leader that has lost its lease rejoins the election at
+// once, even if runs are still going on.
 //
 // The options are those of [core.Lead].
 func NewElector(ctx context.Context, locks core.Locker, key string, opts ...core.Option) *Elector {
-	e := &Elector{firstResult: make(chan struct{}), stopping: ctx}
+	e := &Elector{firstResult: make(chan struct{}), stopping: ctx, runsEnded: make(chan struct{})}
+	close(e.runsEnded)
 	go e.run(locks, key, slices.Clip(opts))
 	return e
 }
@@ -84,18 +84,28 @@ func NewElector(ctx context.Context, locks core.Locker, key string, opts ...core
 // It waits for the first attempt of the election, so that a job that is due at the start is not
 // skipped on every machine.
 func (e *Elector) IsLeader(ctx context.Context) error {
-	return e.admit(ctx, func(t *term) { t.hasUntrackedRuns = true })
+	return e.admit(ctx, func() { e.hasUntrackedRuns = true })
 }
 
 // Lock implements [gocron.Locker]. It is like [Elector.IsLeader], but this machine does not give up
 // the leadership before the returned lock is unlocked.
 func (e *Elector) Lock(ctx context.Context, _ string) (gocron.Lock, error) {
 	var lock gocron.Lock
-	err := e.admit(ctx, func(t *term) {
-		t.runs.Add(1)
-		lock = leaderLock(sync.OnceFunc(t.runs.Done))
+	err := e.admit(ctx, func() {
+		if e.runs++; e.runs == 1 {
+			e.runsEnded = make(chan struct{})
+		}
+		lock = leaderLock(sync.OnceFunc(e.endRun))
 	})
 	return lock, err
+}
+
+func (e *Elector) endRun() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.runs--; e.runs == 0 {
+		close(e.runsEnded)
+	}
 }
 
 // A leaderLock is a run on the leader. Calling it ends the run.
@@ -108,7 +118,7 @@ func (endRun leaderLock) Unlock(context.Context) error {
 }
 
 // admit calls register, under the mutex, if this machine may start a run.
-func (e *Elector) admit(ctx context.Context, register func(*term)) error {
+func (e *Elector) admit(ctx context.Context, register func()) error {
 	select {
 	case <-e.firstResult:
 	case <-ctx.Done():
@@ -122,11 +132,11 @@ func (e *Elector) admit(ctx context.Context, register func(*term)) error {
 		return fmt.Errorf("%w: %w", ErrNotLeader, e.stopping.Err())
 	case e.lastErr != nil:
 		return fmt.Errorf("%w: %w", ErrNotLeader, e.lastErr)
-	case e.current == nil || e.current.lease.Err() != nil:
+	case e.lease == nil || e.lease.Err() != nil:
 		return ErrNotLeader
 	}
 
-	register(e.current)
+	register()
 	return nil
 }
 
@@ -180,11 +190,11 @@ func (e *Elector) campaign(locks core.Locker, key string, opts []core.Option) er
 	}, opts...)
 }
 
-// lead admits runs until the lease ends or the Elector is stopped, and then waits for them.
+// lead admits runs until the lease ends or the Elector is stopped, and then waits for them
+// unless the lease was lost.
 func (e *Elector) lead(lease context.Context) {
-	t := &term{lease: lease}
 	e.mu.Lock()
-	e.current, e.lastErr = t, nil
+	e.lease, e.lastErr = lease, nil
 	e.mu.Unlock()
 	e.reportFirst()
 
@@ -194,12 +204,23 @@ func (e *Elector) lead(lease context.Context) {
 	}
 
 	e.mu.Lock()
-	e.current = nil
-	hasUntrackedRuns := t.hasUntrackedRuns
+	e.lease = nil
+	runsEnded, hasUntrackedRuns := e.runsEnded, e.hasUntrackedRuns
 	e.mu.Unlock()
 
+	// Without a stop this machine must lead again, so it waits only while it still has the key. That
+	// is no time after a loss, and the rest of the TTL after WithMaxHold.
+	var keyExpired <-chan time.Time
+	if e.stopping.Err() == nil && !errors.Is(context.Cause(lease), core.ErrClosed) {
+		held, _ := core.FromContext(lease)
+		keyExpired = time.After(held.Remaining())
+	}
+
 	// Releasing now would let the next leader start a job that is still running here.
-	t.runs.Wait()
+	select {
+	case <-runsEnded:
+	case <-keyExpired:
+	}
 	if !hasUntrackedRuns {
 		return
 	}
@@ -214,10 +235,9 @@ func (e *Elector) lead(lease context.Context) {
 
 func (e *Elector) reportFirst() { e.firstOnce.Do(func() { close(e.firstResult) }) }
 
-// recordResult stores the error of an attempt, and logs it unless the previous attempt failed too.
+// recordResult stores the error of an attempt, and logs it.
 func (e *Elector) recordResult(key string, err error) {
 	e.mu.Lock()
-	failedBefore := e.lastErr != nil
 	e.lastErr = err
 	e.mu.Unlock()
 	e.reportFirst()
@@ -226,15 +246,9 @@ func (e *Elector) recordResult(key string, err error) {
 	case err == nil, errors.Is(err, core.ErrClosed):
 	case isPermanent(err):
 		logLine(slog.LevelError, "gocronlock: leader election has ended; this machine runs no jobs", "key", key, "error", err)
-	case !failedBefore:
-		logLine(slog.LevelWarn, "gocronlock: leader election failed and is retried every second", "key", key, "error", err)
+	default:
+		e.failures.warn("gocronlock: leader election failed and is retried every second", key, err)
 	}
-}
-
-// logLine writes to the default logger, which must not stop the election by blocking or panicking.
-func logLine(level slog.Level, message string, args ...any) {
-	guard := usercode.Guard{Logger: slog.Default()}
-	guard.Log(func(logger *slog.Logger) { logger.Log(context.Background(), level, message, args...) })
 }
 
 // isPermanent reports whether no later attempt can succeed.

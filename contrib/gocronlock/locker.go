@@ -2,6 +2,7 @@ package gocronlock
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"sync"
@@ -20,6 +21,7 @@ type Locker struct {
 	interval time.Duration
 	options  []core.Option
 	created  time.Time
+	failures failureLog
 
 	mu       sync.Mutex
 	lastDue  map[string]time.Time // by job
@@ -50,13 +52,18 @@ func NewLocker(locks core.Locker, every time.Duration, opts ...core.Option) *Loc
 }
 
 // Lock implements [gocron.Locker]. It returns an error, and gocron skips the run, if the job is
-// running, has run in this interval, or the backend is unavailable.
+// running, has run in this interval, or the backend is unavailable. A failure of the backend is logged
+// with the default logger of log/slog, at most once a minute.
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
 	asked := time.Now()
 	lateness := l.recordRun(job, asked)
 
 	lease, err := l.locks.Acquire(ctx, job, l.options...)
 	if err != nil {
+		isExpected := errors.Is(err, core.ErrNotAcquired) || errors.Is(err, core.ErrClosed) || ctx.Err() != nil
+		if !isExpected {
+			l.failures.warn("gocronlock: a run is skipped, because no lock can be taken", job, err)
+		}
 		return nil, err
 	}
 
