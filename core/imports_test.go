@@ -24,6 +24,11 @@ func TestImportsPointDown(t *testing.T) {
 			allowed[store] = []string{module + "core/driver", module + "core/internal/redisstore", module + "core/internal/schedule", module + "internal/stack", "github.com/redis/go-redis/v9"}
 		}
 	}
+
+	// The lock protocol imports the transport, and no other backend does.
+	allowed["internal/redisstore"] = []string{module + "core/driver", module + "core/internal/redisconn", "github.com/redis/go-redis/v9"}
+	allowed["internal/redisconn"] = []string{module + "core/driver", "github.com/redis/go-redis/v9"}
+
 	for dir, paths := range allowed {
 		pkg, err := build.ImportDir(dir, 0)
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/internal/redisconn"
 )
 
 // errNeedsScript means that plain commands could not decide an acquisition. The key has just become
@@ -31,27 +32,26 @@ func (s *Store) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error
 // must not set h.Replicas.
 func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, followUp func() []redis.Cmder) (driver.Grant, []redis.Cmder, error) {
 	r := requestFor(ctx, h)
-	r.followUp = followUp
-	r.waitForReplicas(h)
-	if err := s.router.prepare(r); err != nil {
+	r.FollowUp = followUp
+	r.WaitForReplicas(h.Replicas, h.ReplicaTimeout)
+	if err := s.prepare(r); err != nil {
 		return driver.Grant{}, nil, err
 	}
 
 	grant, err := s.acquire(r, h)
 	if err == nil {
-		s.router.noteWrite()
-		s.nodeHealth.timeProbeOnce()
-		r.keySet = true
-		if err = s.checkReplicas(r, h, "the lock"); err != nil {
+		s.router.NoteWrite()
+		r.HadEffect = true
+		if err = s.router.CheckReplicas(&r.Request, "the lock"); err != nil {
 			grant = driver.Grant{} // the engine releases it
 		}
 	}
-	grant.Repeated = r.replyLost
+	grant.Repeated = r.ReplyLost()
 	if err == nil {
-		return grant, r.followUps, nil
+		return grant, r.FollowUps(), nil
 	}
 
-	if busy, ok := err.(*driver.NotAcquiredError); ok && !s.hearsReleases() { //nolint:errorlint // it is never wrapped here
+	if busy, ok := err.(*driver.NotAcquiredError); ok && !s.router.CanSubscribe() { //nolint:errorlint // it is never wrapped here
 		busy.Silent = true
 	}
 	if errors.Is(err, driver.ErrDenied) || errors.Is(err, driver.ErrConflict) {
@@ -63,10 +63,10 @@ func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, followUp func() [
 }
 
 func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err error) {
-	second := r.deadline.Unix()
+	second := r.Deadline().Unix()
 	ignoresQueue := !h.Fair && h.Turn == ""
 	clockIsUsable := !s.timeRefused.Load() && s.counterAheadAt.Load() != second
-	if s.isBatchable(h) && ignoresQueue && clockIsUsable && !s.router.hooks.rewritesKeys && !r.viaWrapper {
+	if s.isBatchable(h) && ignoresQueue && clockIsUsable && !s.router.NeedsScript(&r.Request) {
 		if grant, err = s.acquireWithSetNX(r, h); err != errNeedsScript {
 			return grant, err
 		}
@@ -74,10 +74,10 @@ func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err erro
 
 	var join any = ""
 	if h.Join != "" {
-		join = &secret{value: []byte(h.Join)}
+		join = redisconn.NewSecret([]byte(h.Join))
 	}
 	r.batch = single
-	reply, err := s.scripts.acquire.run(&s.router, r, h.Kind.String(), h.Limit, h.Turn, h.Fair, join, s.rank, s.nodes)
+	reply, err := s.run(s.scripts.acquire, r, h.Kind.String(), h.Limit, h.Turn, h.Fair, join, s.rank, s.nodes)
 	if err != nil {
 		return grant, err
 	}
@@ -100,13 +100,14 @@ func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err erro
 // the counter, and earlier holders have saved their last token by then.
 func (s *Store) acquireWithSetNX(r *request, h driver.Hold) (grant driver.Grant, err error) {
 	r.action, r.batch = setNX{}, acquisitions
-	if !s.router.counterKnown.Load() {
+	if !s.counterKnown.Load() {
 		// Some proxies let MGET cross slots, but not a script. Other processes may then be using the
 		// counter of this slot already.
 		r.args = []any{r.keys.counter(true)}
 	}
 
-	if err = s.router.send(r); err == nil {
+	s.chooseCounter(r)
+	if err = s.router.Send(&r.Request); err == nil {
 		grant, err = s.readSetNX(r, h.Key)
 	}
 	if err == nil || err == errNeedsScript || errors.Is(err, driver.ErrNotAcquired) {
@@ -114,32 +115,33 @@ func (s *Store) acquireWithSetNX(r *request, h driver.Hold) (grant driver.Grant,
 	}
 
 	r.batch = single
-	if s.router.reroute(r, err) {
+	if s.router.Reroute(&r.Request, err) {
 		return grant, errNeedsScript
 	}
-	return grant, s.router.classifyError(r, err)
+	return grant, s.router.ClassifyError(&r.Request, err)
 }
 
 // setNX is the action of acquireWithSetNX. For n requests its commands are n SETs, TIME, one MGET
 // of the locks and the fence counters, and n PTTLs.
 type setNX struct{}
 
-func (setNX) appendCommands(commands []redis.Cmder, batch []*request) []redis.Cmder {
-	first, ttl := batch[0], any(batch[0].ttl)
+func (setNX) appendCommands(commands []redis.Cmder, batch []*redisconn.Request) []redis.Cmder {
+	first := requestOf(batch[0])
+	ttl := any(first.ttl)
 	mget := append(make([]any, 0, len(batch)+2), "MGET")
 	for _, r := range batch {
-		lock := any(r.keys.lock)
-		commands = append(commands, redis.NewStatusCmd(r.ctx, "SET", lock, r.sent, "NX", "PX", ttl))
-		mget = append(mget, lock)
+		lock := any(r.Key)
+		r.Command = redis.NewStatusCmd(r.Context, "SET", lock, r.Secret(), "NX", "PX", ttl)
+		commands, mget = append(commands, r.Command), append(mget, lock)
 	}
 	mget = append(mget, first.counter)
 	for _, r := range batch {
-		mget = append(mget, r.args...)
+		mget = append(mget, requestOf(r).args...)
 	}
 
-	commands = append(commands, redis.NewTimeCmd(first.ctx, "TIME"), redis.NewStringSliceCmd(first.ctx, mget...))
+	commands = append(commands, redis.NewTimeCmd(first.Context, "TIME"), redis.NewStringSliceCmd(first.Context, mget...))
 	for _, lock := range mget[1 : 1+len(batch)] {
-		commands = append(commands, redis.NewIntCmd(first.ctx, "PTTL", lock))
+		commands = append(commands, redis.NewIntCmd(first.Context, "PTTL", lock))
 	}
 	return commands
 }
@@ -147,25 +149,25 @@ func (setNX) appendCommands(commands []redis.Cmder, batch []*request) []redis.Cm
 // readSetNX returns what the replies to [setNX] mean for r.
 func (s *Store) readSetNX(r *request, key driver.Key) (grant driver.Grant, err error) {
 	n := r.batchSize
-	setErr := r.commands[r.index].Err()
+	setErr := r.Command.Err()
 	clock := r.commands[n].(*redis.TimeCmd)
 	mget := r.commands[n+1].(*redis.StringSliceCmd)
 	pttl := r.commands[n+2+r.index].(*redis.IntCmd)
-	r.keySet = setErr == nil
+	r.HadEffect = setErr == nil
 
 	// A full server refuses SET, but still shows who holds the key or that its work is completed.
 	setFailed := setErr != nil && setErr != redis.Nil
-	if setFailed && (pttl.Val() <= 0 || isRedirect(setErr)) {
+	if setFailed && (pttl.Val() <= 0 || redisconn.IsRedirect(setErr)) {
 		return grant, setErr
 	}
-	if hasErrorPrefix(clock.Err(), replyNoPerm, replyUnknownCommand) {
+	if redisconn.IsForbidden(clock.Err()) {
 		s.timeRefused.Store(true)
 		return grant, errNeedsScript
 	}
 	if err = cmp.Or(clock.Err(), pttl.Err()); err != nil {
 		return grant, err
 	}
-	if err = mget.Err(); err != nil && n == 1 && !isCrossSlot(err) {
+	if err = mget.Err(); err != nil && n == 1 && !redisconn.IsCrossSlot(err) {
 		return grant, err
 	}
 	if err != nil || len(mget.Val()) <= n { // perhaps because of another key of the batch
@@ -177,9 +179,9 @@ func (s *Store) readSetNX(r *request, key driver.Key) (grant driver.Grant, err e
 		last, err := strconv.ParseInt(cmp.Or(counter, "0"), 10, 64)
 		return err != nil || last >= now
 	})
-	isOwn := value == string(r.value)
+	isOwn := value == string(r.Value)
 	switch {
-	case isOwn && r.keySet && !counterIsAhead:
+	case isOwn && r.HadEffect && !counterIsAhead:
 		return driver.Grant{Fence: now}, nil
 	case !isOwn && value != "" && pttl.Val() > 0:
 		return grant, notAcquired(key, value, pttl.Val())

@@ -61,11 +61,11 @@ func (s *Store) ForceRelease(ctx context.Context, key driver.Key) error {
 
 func (s *Store) inspect(ctx context.Context, key driver.Key, mode string) (reply, error) {
 	r := newRequest(ctx, key)
-	if err := s.router.prepare(r); err != nil {
+	if err := s.prepare(r); err != nil {
 		return nil, err
 	}
 
-	reply, err := s.scripts.inspect.run(&s.router, r, mode, maxHolders, driver.MostInLine)
+	reply, err := s.run(s.scripts.inspect, r, mode, maxHolders, driver.MostInLine)
 	if err != nil {
 		return nil, err
 	}

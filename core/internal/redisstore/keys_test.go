@@ -5,22 +5,8 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/internal/redisconn"
 )
-
-// The expected slots are those of CLUSTER KEYSLOT.
-func TestSlots(t *testing.T) {
-	for name, want := range map[string]int{"": 0, "123456789": 12739, "foo": 12182, "{foo}bar": 12182, "{}foo": 9500,
-		"foo{}{bar}": 8363, "foo{{bar}}zap": 4015, "foo{bar}{zap}": 5061} {
-		if got := slotOf(name); got != want {
-			t.Errorf("slot of %q is %d, want %d", name, got, want)
-		}
-	}
-	for slot := range slotCount {
-		if tag := slotTag(slot); slotOf("x{"+tag+"}y") != slot {
-			t.Fatalf("tag %q of slot %d lies in %d", tag, slot, slotOf(tag))
-		}
-	}
-}
 
 func FuzzKeys(f *testing.F) {
 	for _, key := range []string{"k", "}x", "{}", "{a}", "{}x}", "latchkit~line:{06ab}k", "\x00\r\n\xff", "a}{b}", "{{a}}", "~line:{k}"} {
@@ -29,7 +15,9 @@ func FuzzKeys(f *testing.F) {
 		f.Add("{shop}", key, "latchkit~fence:{06ab}")
 	}
 	f.Fuzz(func(t *testing.T, prefix, a, b string) {
-		if a == "" || b == "" || strings.Contains(prefix, "{") && hashTag(prefix) == prefix {
+		_, afterBrace, hasBrace := strings.Cut(prefix, "{")
+		hasHashTag := strings.Index(afterBrace, "}") > 0
+		if a == "" || b == "" || (hasBrace && !hasHashTag) {
 			return // the engine rejects these
 		}
 		names := keysOf(driver.Key{Prefix: prefix, Name: a})
@@ -39,7 +27,7 @@ func FuzzKeys(f *testing.F) {
 			switch {
 			case !strings.HasPrefix(companion, prefix) || !strings.HasPrefix(names.lock, prefix):
 				t.Errorf("%q, %q: %q does not begin with the prefix", prefix, a, companion)
-			case slotOf(companion) != slotOf(names.lock):
+			case redisconn.SlotOf(companion) != redisconn.SlotOf(names.lock):
 				t.Errorf("%q, %q: %q lies in another slot than the lock", prefix, a, companion)
 			case companion == other.lock || companion == unprefixed.lock:
 				t.Errorf("%q, %q: the key %q names its companion %q", prefix, a, b, companion)

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/internal/redisconn"
 )
 
 // script is the action that runs a Lua script.
@@ -46,44 +47,16 @@ func readLua(file string) string {
 	return string(text)
 }
 
-// run runs the script for r, which must be prepared, and returns the part of the reply that
-// concerns r.
-func (s *script) run(rt *router, r *request, args ...any) (reply, error) {
-	r.action, r.args = s, args
-	err := rt.execute(r)
-	if hasErrorPrefix(err, replyNoScript) {
-		r.action = s.withSource
-		err = rt.execute(r)
-	}
-	if err != nil {
-		return nil, rt.classifyError(r, err)
-	}
-
-	// The script's success shows which counter to use, unless both have the same key.
-	if !rt.counterKnown.Load() && (rt.counterPerSlot.Load() || r.counter != r.keys.counter(true)) {
-		rt.counterKnown.Store(true)
-	}
-
-	result := r.commands[0].(*redis.Cmd).Val()
-	array, _ := result.([]any)
-	switch {
-	case len(array) == 0: // one status for the whole batch
-		return reply{result}, nil
-	case element[[]any](array, 0) != nil: // one reply for each request
-		return element[[]any](array, r.index), nil
-	}
-	return array, nil
-}
-
-func (s *script) appendCommands(commands []redis.Cmder, batch []*request) []redis.Cmder {
-	n, first := len(batch), batch[0]
+func (s *script) appendCommands(commands []redis.Cmder, batch []*redisconn.Request) []redis.Cmder {
+	n, first := len(batch), requestOf(batch[0])
 	args := make([]any, 3*n+4, 3*n+6+len(first.args))
 	args[0], args[1], args[2] = s.command, s.body, 2*n+1
 	keys, values := args[3:], args[2*n+4:]
 
 	var fence int64
-	for i, r := range batch {
-		keys[i], keys[n+i], values[i] = r.keys.lock, r.keys.companion(s.companion), r.sent
+	for i, member := range batch {
+		r := requestOf(member)
+		keys[i], keys[n+i], values[i] = r.keys.lock, r.keys.companion(s.companion), r.Secret()
 		fence = max(fence, r.fence)
 	}
 	keys[2*n] = first.counter
@@ -92,7 +65,11 @@ func (s *script) appendCommands(commands []redis.Cmder, batch []*request) []redi
 	}
 
 	args = append(append(args, fence, first.ttl), first.args...)
-	return append(commands, redis.NewCmd(first.ctx, args...))
+	command := redis.NewCmd(first.Context, args...)
+	for _, r := range batch {
+		r.Command = command
+	}
+	return append(commands, command)
 }
 
 // reply is the reply of a script: a status, followed by its details.

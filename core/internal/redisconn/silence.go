@@ -1,18 +1,22 @@
-package redisstore
+package redisconn
 
 import "time"
 
 // A request takes up to 2 s to find out whether a silent server is down. A RedLock gives up on its
-// nodes much sooner, and uses these methods to have the same evidence by then. They are for a store
-// of one server.
+// nodes much sooner, and uses these methods to have the same evidence by then. They are for a
+// client of one server.
 
 // StartProbe checks the server on a fresh connection, in the background. It does nothing if such a
 // probe is running or has just ended.
-func (s *Store) StartProbe() {
-	if entry := s.router.entry; entry != nil && entry.health != nil {
+func (rt *Router) StartProbe() {
+	if entry := rt.entry; entry != nil && entry.health != nil {
 		entry.health.startProbe()
 	}
 }
+
+// TimeProbe makes the router measure a probe after its first write, so that [Router.FailsProbe] knows
+// when one is overdue. It must be called before the first request.
+func (rt *Router) TimeProbe() { rt.timesProbe = true }
 
 // timeProbeOnce finds out in the background how long a probe of the healthy server takes. Commands
 // on open connections do not show that, because a dial may include a name lookup or a tunnel.
@@ -30,12 +34,12 @@ func (h *health) timeProbeOnce() {
 // FailsProbe reports whether a probe has just failed, or is overdue, and nothing has received a
 // reply since it began. It is overdue after timeout, but not before twice the time of the last one
 // that succeeded. FailsProbe does not block.
-func (s *Store) FailsProbe(timeout time.Duration) bool {
-	if s.router.entry == nil || s.router.entry.health == nil {
+func (rt *Router) FailsProbe(timeout time.Duration) bool {
+	if rt.entry == nil || rt.entry.health == nil {
 		return false
 	}
 
-	h := s.router.entry.health
+	h := rt.entry.health
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	replies := h.replies.Load()

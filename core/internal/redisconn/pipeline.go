@@ -1,50 +1,36 @@
-package redisstore
+package redisconn
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 )
 
-const (
-	// replyTimeout is how long a reply is awaited after the write, before the commands are sent
-	// again on another connection. It is longer for a server that is known to be slow.
-	replyTimeout = 500 * time.Millisecond
-	// abandonDelay is how long go-redis gets to return by itself after a deadline.
-	abandonDelay = 10 * time.Millisecond
-)
-
-// errAbandoned is returned for a call of go-redis that is still running after its deadline.
-var errAbandoned = fmt.Errorf("the Redis client did not return in time: %w", context.DeadlineExceeded)
-
 // pipeline is one round trip with the requests of one or more callers. It is also the context that
 // go-redis gets for them.
 type pipeline struct {
-	requests []*request
-	first    [1]*request // backs requests until a second one joins
-	secret   [1]secret   // saves an allocation if there is only one request
+	requests []*Request
+	first    [1]*Request // backs requests until a second one joins
+	secret   [1]Secret   // saves an allocation if there is only one request
 
 	// Queueing. Guarded by node.mu.
 	ready chan struct{} // closed when the pipeline may be sent; nil unless its sender waits for that
 	done  chan struct{} // closed when err is set; nil unless another caller has joined
 	err   error         // why there are no replies
 
+	writeClock
+
 	// Set before go-redis is called.
-	started time.Time
 	limit   context.Context // ends at the earliest deadline of the requests
 	values  context.Context
 	timeout time.Duration // for the reply
-
-	written atomic.Int64 // the time from started to the first write; 0 until then
 }
 
-func newPipeline(r *request) *pipeline {
-	p := &pipeline{first: [1]*request{r}}
+func newPipeline(r *Request) *pipeline {
+	p := &pipeline{first: [1]*Request{r}}
 	p.requests = p.first[:]
 	return p
 }
@@ -71,64 +57,32 @@ func (p *pipeline) Done() <-chan struct{} { return p.limit.Done() }
 func (p *pipeline) Err() error            { return p.limit.Err() }
 func (p *pipeline) Value(key any) any     { return p.values.Value(key) }
 
-func (p *pipeline) noteWrite() {
-	if p.written.Load() == 0 {
-		p.written.Store(int64(max(time.Since(p.started), 1)))
-	}
-}
-
-// buildCommands returns the commands of all requests, and tells each request which are its own.
+// buildCommands returns the commands of all requests, and then their follow-up commands.
 func (p *pipeline) buildCommands() []redis.Cmder {
-	slices.SortStableFunc(p.requests, compareBatch)
+	if r := p.requests[0]; r.raw != nil { // it is alone
+		r.Command = r.raw.restore()
+		return []redis.Cmder{r.Command}
+	}
+
 	secrets := p.secret[:]
 	if len(p.requests) > 1 {
-		secrets = make([]secret, len(p.requests))
+		secrets = make([]Secret, len(p.requests))
 	}
 	for i, r := range p.requests {
-		secrets[i].value, secrets[i].pipeline = r.value, p
+		secrets[i].value, secrets[i].clock = r.Value, &p.writeClock
 		r.sent = &secrets[i]
 	}
+	commands := p.requests[0].Builder.BuildCommands(p.requests)
 
-	commands := make([]redis.Cmder, 0, 2*len(p.requests)+2)
-	for rest := p.requests; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && sharesCommands(rest[0], rest[n]) {
-			n++
-		}
-		commands = appendBatch(commands, rest[:n])
-		rest = rest[n:]
-	}
-
+	// The first request that has follow-up commands adds them for all.
 	end := len(commands)
 	for _, r := range p.requests {
-		if r.followUp != nil && len(commands) == end {
-			commands = append(commands, r.followUp()...)
+		if r.FollowUp != nil && len(commands) == end {
+			commands = append(commands, r.FollowUp()...)
 		}
 		r.followUps = commands[end:]
 	}
 	return commands
-}
-
-func appendBatch(commands []redis.Cmder, batch []*request) []redis.Cmder {
-	start := len(commands)
-	commands = batch[0].action.appendCommands(commands, batch)
-	for i, r := range batch {
-		r.commands, r.index, r.batchSize = commands[start:], i, len(batch)
-	}
-	return commands
-}
-
-func sharesCommands(a, b *request) bool {
-	return a.batch != single && compareBatch(a, b) == 0 && a.action == b.action
-}
-
-// compareBatch orders requests so that those that can share commands are adjacent. The same counter
-// implies the same prefix and, on a Cluster, the same slot. Single requests keep their order.
-func compareBatch(a, b *request) int {
-	if a.batch != b.batch || a.batch == single {
-		return cmp.Compare(a.batch, b.batch)
-	}
-	return cmp.Or(cmp.Compare(a.counter, b.counter), cmp.Compare(a.ttl, b.ttl))
 }
 
 // exchangeDetached is exchange on a goroutine of its own, which is abandoned if it outlasts the
@@ -181,6 +135,7 @@ func (p *pipeline) exchange(client redis.UniversalClient, commands []redis.Cmder
 	_ = pipe.BatchProcess(p, commands...) // only queues them
 	_, err = pipe.Exec(p)
 
+	// Replies are read in order, so all have arrived if the last has.
 	if last := commands[len(commands)-1].Err(); !isReply(last) {
 		return cmp.Or(err, last)
 	}

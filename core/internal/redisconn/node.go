@@ -1,4 +1,4 @@
-package redisstore
+package redisconn
 
 import (
 	"context"
@@ -19,9 +19,6 @@ const (
 	// maxYields limits how often a sender yields to callers that may join its pipeline. More than
 	// this does not raise the throughput.
 	maxYields = 4
-	// maxBatchedResult is the size of the largest result that shares a pipeline. A larger one would
-	// delay the other requests.
-	maxBatchedResult = 64 << 10
 	// deadlineSlack is how much earlier than its deadline a pipeline may end.
 	deadlineSlack = 50 * time.Millisecond
 )
@@ -80,10 +77,10 @@ func (n *node) through(rdb redis.UniversalClient) *node {
 }
 
 // rewritesKeys reports whether the hooks of a Cluster node's own client rewrite keys.
-func (n *node) rewritesKeys(keys lockKeys) bool {
+func (n *node) rewritesKeys(b Builder) bool {
 	n.hooksOnce.Do(func() {
 		n.hooks = recoverHookPanic(func() hookEffect {
-			return clientHookEffect(context.Background(), n.pool, keys.companion(neverStored))
+			return clientHookEffect(context.Background(), n.pool, b.UnusedKey())
 		})
 	})
 	return n.hooks.rewritesKeys
@@ -91,10 +88,10 @@ func (n *node) rewritesKeys(keys lockKeys) bool {
 
 // send sends r once. If it returns nil, each of the commands of r has a reply. Otherwise they must
 // not be read.
-func (n *node) send(r *request) error {
+func (n *node) send(r *Request) error {
 	// A request with little time left would cut short the pipeline of others.
 	late := time.Until(r.deadline) < replyTimeout
-	needsOwnPipeline := r.solo || r.replicaWait > 0 || late
+	needsOwnPipeline := r.isSolo() || r.replicaWait > 0 || late
 
 	var err error
 	if n.maxInFlight == 0 || needsOwnPipeline {
@@ -106,13 +103,13 @@ func (n *node) send(r *request) error {
 	return err
 }
 
-func (n *node) sendSolo(r *request) error {
+func (n *node) sendSolo(r *Request) error {
 	p := newPipeline(r)
 	p.started = time.Now()
 	limit, cancel := context.WithDeadline(context.Background(), r.deadline)
 	defer cancel()
 	p.limit, p.timeout = limit, n.replyTimeout()+r.replicaWait
-	if r.solo {
+	if r.isSolo() {
 		p.timeout = time.Until(r.deadline)
 	}
 
@@ -126,16 +123,16 @@ func (n *node) sendSolo(r *request) error {
 			defer func() { <-n.replicaWaits }()
 			p.started = time.Now()
 		case <-limit.Done():
-			r.sent = &secret{}
+			r.sent = &Secret{} // so that it counts as not written
 			return errTooManyReplicaWaits
 		}
 	}
 	return n.exchange(p)
 }
 
-func (n *node) sendShared(r *request) error {
+func (n *node) sendShared(r *Request) error {
 	n.mu.Lock()
-	if p := n.next; p != nil {
+	if p := n.next; p != nil { // another caller is about to send it
 		n.joinLocked(p, r)
 		n.mu.Unlock()
 		<-p.done
@@ -161,7 +158,8 @@ func (n *node) sendShared(r *request) error {
 	if i := slices.Index(n.inFlight, p); i >= 0 {
 		n.inFlight = slices.Delete(n.inFlight, i, i+1)
 	}
-	if n.next != nil && n.next.ready != nil && len(n.inFlight) < n.maxInFlight {
+	nextIsWaiting := n.next != nil && n.next.ready != nil
+	if nextIsWaiting && len(n.inFlight) < n.maxInFlight {
 		n.startLocked(n.next)
 	}
 	n.mu.Unlock()
@@ -172,7 +170,7 @@ func (n *node) sendShared(r *request) error {
 	return p.err
 }
 
-func (n *node) joinLocked(p *pipeline, r *request) {
+func (n *node) joinLocked(p *pipeline, r *Request) {
 	p.requests = append(p.requests, r)
 	if p.done == nil {
 		p.done = make(chan struct{})
@@ -275,7 +273,7 @@ func (n *node) exchange(p *pipeline) (err error) {
 	// Hooks see the caller's trace, unless the pipeline belongs to several callers.
 	p.values = context.Background()
 	if len(p.requests) == 1 {
-		p.values = p.requests[0].ctx
+		p.values = p.requests[0].Context
 	}
 	if n.health != nil {
 		n.health.noteUse(p.started)
@@ -289,6 +287,8 @@ func (n *node) exchange(p *pipeline) (err error) {
 
 	if n.health != nil && isReply(err) {
 		n.health.replies.Add(1)
+
+		// The latency excludes the set-up of a connection. With WAIT it would be that of the replicas.
 		if setup := time.Duration(p.written.Load()); setup > 0 && p.requests[0].replicaWait == 0 {
 			n.health.latency.Store(int64(time.Since(p.started) - setup))
 		}

@@ -1,32 +1,15 @@
-package redisstore
+package redisconn
 
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
-	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 )
 
 // sentinelAddr is what go-redis puts into Options.Addr of a client made by NewFailoverClient.
 const sentinelAddr = "FailoverClient"
-
-// explainSentinelError adds the likely cause to err if go-redis calls sentinels unreachable that have
-// replied. It goes by the text, because go-redis 9.17 does not wrap their replies.
-func explainSentinelError(err error) error {
-	_, replies, found := strings.Cut(err.Error(), "all sentinels specified in configuration are unreachable")
-	switch {
-	case found && strings.Contains(replies, redis.Nil.Error()):
-		return fmt.Errorf("%w (a sentinel knows no master of this name: check MasterName)", err)
-	case found && (strings.Contains(replies, "NOAUTH") || strings.Contains(replies, "WRONGPASS")):
-		return fmt.Errorf("%w (check SentinelUsername and SentinelPassword)", err)
-	}
-	return err
-}
 
 // sentinelMaster remembers the address of a Sentinel set's master. go-redis asks the sentinels for
 // every new connection, so a failure to connect may be theirs. The address makes it possible to

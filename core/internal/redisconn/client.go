@@ -1,7 +1,6 @@
-package redisstore
+package redisconn
 
 import (
-	"fmt"
 	"reflect"
 
 	"github.com/redis/go-redis/v9"
@@ -11,11 +10,6 @@ import (
 
 // multiDBClient matches *redis.MultiDBClient, which exists since go-redis 9.24.
 type multiDBClient interface{ ActiveDatabaseID() int }
-
-// unsafeClient returns the error for a client or setting with which a guarantee cannot be kept.
-func unsafeClient(format string, args ...any) error {
-	return fmt.Errorf("%w: %w", driver.ErrInvalidOption, fmt.Errorf(format, args...))
-}
 
 // checkClient returns an error if rdb, which [unwrapClient] has returned, cannot hold locks.
 func checkClient(rdb redis.UniversalClient) error {
@@ -35,7 +29,7 @@ func checkClient(rdb redis.UniversalClient) error {
 
 func isNil(rdb redis.UniversalClient) bool {
 	v := reflect.ValueOf(rdb)
-	return !v.IsValid() || v.Kind() == reflect.Pointer && v.IsNil()
+	return !v.IsValid() || (v.Kind() == reflect.Pointer && v.IsNil())
 }
 
 // unwrapClient returns the go-redis client inside a type such as struct{ redis.UniversalClient },

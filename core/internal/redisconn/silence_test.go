@@ -1,4 +1,4 @@
-package redisstore
+package redisconn
 
 import (
 	"context"
@@ -10,21 +10,18 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // Without that time, the first probe of an outage would have to run to its end.
-func TestNewNode_TimesProbeAfterFirstGrant(t *testing.T) {
+func TestTimeProbe_AfterFirstWrite(t *testing.T) {
 	t.Parallel()
 	redistest.RetryIfStarved(t, func(t testing.TB) {
-		s := NewNode(redistest.Start(t).Client(), 0, 3)
-		h := driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), TTL: time.Minute}
-		if _, err := s.Acquire(t.Context(), h); err != nil {
-			t.Fatal(err)
-		}
-		testwait.Until(t, "a probe has been timed", func() bool { return s.nodeHealth.probeTime.Load() > 0 })
+		rt := New(redistest.Start(t).Client())
+		rt.TimeProbe()
+		rt.NoteWrite()
+		testwait.Until(t, "a probe has been timed", func() bool { return rt.entry.health.probeTime.Load() > 0 })
 	})
 }
 
@@ -46,7 +43,7 @@ func TestFailsProbe_AllowsForSlowDials(t *testing.T) {
 			}
 			return client, nil
 		}})
-		s := &Store{router: router{entry: &node{health: h}}}
+		s := &Router{entry: &node{health: h}}
 		failsAfter := func(wait time.Duration) bool {
 			defer time.Sleep(5 * time.Second) // until the probe is forgotten
 			s.StartProbe()

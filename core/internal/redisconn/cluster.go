@@ -1,4 +1,4 @@
-package redisstore
+package redisconn
 
 import (
 	"context"
@@ -52,14 +52,14 @@ type slotLookup struct {
 	err          error
 }
 
-// master returns the node that serves the lock. The slots must be loaded.
-func (c *cluster) master(keys lockKeys) (*node, error) {
-	if n := c.omittedMaster(keys.slot); n != nil {
+// master returns the node that serves key. The slots must be loaded.
+func (c *cluster) master(key string, slot Slot) (*node, error) {
+	if n := c.omittedMaster(slot.number); n != nil {
 		return n, nil
 	}
-	last := c.lastMaster[keys.slot].Load()
+	last := c.lastMaster[slot.number].Load()
 
-	client, err := c.client.Load().MasterForKey(context.Background(), keys.hookPrefix+keys.lock)
+	client, err := c.client.Load().MasterForKey(context.Background(), slot.hookPrefix+key)
 	switch {
 	case errors.Is(err, redis.ErrClosed):
 		return nil, err
@@ -74,7 +74,7 @@ func (c *cluster) master(keys lockKeys) (*node, error) {
 	}
 
 	n := c.nodeOf(client)
-	c.lastMaster[keys.slot].Store(n)
+	c.lastMaster[slot.number].Store(n)
 	return n, nil
 }
 

@@ -1,9 +1,10 @@
-package redisstore
+package redisconn
 
 import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,43 +14,67 @@ import (
 var errHookUsesContext = unsafeClient("a hook of the Redis client rewrites keys depending on the context, " +
 	"which would mix up the locks of different callers: use a client without that hook, and put its prefix into the key")
 
-// examineHooks makes rt.hooks known, and returns an error if they would treat r differently.
-func (rt *router) examineHooks(r *request) error {
-	if !rt.hooksKnown.Load() {
-		rt.detectOnce.Do(func() {
-			rt.detected, rt.dryRunKey = make(chan struct{}), r.keys.companion(neverStored)
-			go rt.learnHooks(r.ctx)
+// hookCheck finds the effect of a client's hooks at the first request, and checks that it is the same
+// for later ones.
+type hookCheck struct {
+	// detect runs a dry run. It is nil if the effect is known from the start.
+	detect func(ctx context.Context, key string) hookEffect
+
+	// effect may be read once known is set.
+	effect hookEffect
+	known  atomic.Bool
+
+	once      sync.Once
+	learned   chan struct{} // closed after the first dry run
+	dryRunKey string
+	// unseenValues are the context keys that the hooks look up, and that no dry run has had a value
+	// for. It may be nil.
+	unseenValues atomic.Pointer[[]any]
+}
+
+// rewritesKeys reports whether the client is known to rewrite keys.
+func (c *hookCheck) rewritesKeys() bool { return c.known.Load() && c.effect.rewritesKeys }
+
+// examine makes the effect known, and returns an error if the hooks would treat r differently.
+func (c *hookCheck) examine(r *Request) error {
+	if !c.known.Load() {
+		c.once.Do(func() {
+			c.learned, c.dryRunKey = make(chan struct{}), r.Builder.UnusedKey()
+			go c.learn(r.Context)
 		})
-		if !awaitClose(rt.detected, r.deadline) {
+		if !awaitClose(c.learned, r.deadline) {
 			return errAbandoned
 		}
 	}
-	return rt.checkUnseenValues(r)
+	return c.checkUnseenValues(r)
 }
 
-// learnHooks runs the first dry run, with the context of the first caller.
-func (rt *router) learnHooks(ctx context.Context) {
-	defer close(rt.detected)
+// learn runs the first dry run, with the context of the first caller.
+func (c *hookCheck) learn(ctx context.Context) {
+	defer close(c.learned)
 
 	recorder := &lookupRecorder{Context: ctx}
-	rt.hooks = rt.dryRun(recorder)
-	if rt.hooks.rewritesKeys && !rt.hooks.sameAs(rt.dryRun(context.Background())) {
-		rt.hooks.err = errHookUsesContext
+	c.effect = c.dryRun(recorder)
+
+	// A second dry run without the caller's values shows whether the keys depend on them.
+	if c.effect.rewritesKeys && !c.effect.sameAs(c.dryRun(context.Background())) {
+		c.effect.err = errHookUsesContext
 	}
+
 	if missing := recorder.missingKeys(); len(missing) > 0 {
-		rt.unseenValues.Store(&missing)
+		c.unseenValues.Store(&missing)
 	}
-	rt.hooksKnown.Store(true)
+	c.known.Store(true)
 }
 
 // checkUnseenValues repeats the dry run if the context of r has a value that the hooks look up and
 // earlier callers lacked. A value that changes nothing, such as a trace, is not checked again.
-func (rt *router) checkUnseenValues(r *request) error {
-	unseen := rt.unseenValues.Load()
+func (c *hookCheck) checkUnseenValues(r *Request) error {
+	unseen := c.unseenValues.Load()
 	if unseen == nil {
 		return nil
 	}
-	ctx := r.ctx
+	ctx := r.Context
 	isSet := func(key any) bool { return ctx.Value(key) != nil }
 	if !slices.ContainsFunc(*unseen, isSet) {
 		return nil
@@ -59,23 +84,23 @@ func (rt *router) checkUnseenValues(r *request) error {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		effect = rt.dryRun(ctx)
+		effect = c.dryRun(ctx)
 	}()
 	if !awaitClose(done, r.deadline) {
 		return errAbandoned
 	}
-	if !effect.sameAs(rt.hooks) {
+	if !effect.sameAs(c.effect) {
 		return errHookUsesContext
 	}
 
 	rest := slices.DeleteFunc(slices.Clone(*unseen), isSet)
-	rt.unseenValues.CompareAndSwap(unseen, &rest)
+	c.unseenValues.CompareAndSwap(unseen, &rest)
 	return nil
 }
 
 // dryRun returns the effect of the hooks under the values of ctx.
-func (rt *router) dryRun(ctx context.Context) hookEffect {
-	return recoverHookPanic(func() hookEffect { return rt.detectHooks(context.WithoutCancel(ctx), rt.dryRunKey) })
+func (c *hookCheck) dryRun(ctx context.Context) hookEffect {
+	return recoverHookPanic(func() hookEffect { return c.detect(context.WithoutCancel(ctx), c.dryRunKey) })
 }
 
 // recoverHookPanic calls detect. If a hook panics, it is assumed to rewrite keys.

@@ -1,4 +1,4 @@
-package redisstore
+package redisconn
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// unsubscribeDelay is how long a subscription outlives its last watcher. Waits on a busy key
-	// follow each other closely.
+	// unsubscribeDelay is how long a subscription outlives its last watcher. Watchers of a busy
+	// channel follow each other closely.
 	unsubscribeDelay = 2 * time.Second
 	// pingInterval is how long the connection may be idle before it is pinged, and how long the
 	// reply may then take.
@@ -25,9 +25,9 @@ const (
 	receiveBackoff = 100 * time.Millisecond
 )
 
-// watcher receives the release notifications of all keys over one pub/sub connection. When that
+// watcher receives the messages of all channels over one pub/sub connection. When that
 // breaks, go-redis reconnects and subscribes again. Every confirmed subscription wakes its
-// watchers, so a release in between is not missed.
+// watchers, so a message in between is not missed.
 type watcher struct {
 	rdb redis.UniversalClient // nil if the client cannot subscribe
 	// refused is set while the server replies with an error, for example because SUBSCRIBE is
@@ -38,24 +38,15 @@ type watcher struct {
 	writeMu sync.Mutex
 
 	mu       sync.Mutex
-	sub      *redis.PubSub // nil until the first Watch, and after its client was closed
+	sub      *redis.PubSub // nil until the first watcher, and after its client was closed
 	channels map[string]*channel
 }
 
-// channel is the pub/sub channel of one lock.
+// channel is one pub/sub channel.
 type channel struct {
 	wakes     map[*func(string)]struct{}
 	requested bool // SUBSCRIBE was sent
 	confirmed bool // the server has acknowledged it
-}
-
-// Watch implements [driver.Backend].
-func (s *Store) Watch(key driver.Key, wake func(turn string)) (stop func()) {
-	if s.watcher.rdb == nil || s.router.rewritesKeys() {
-		go wake("")
-		return func() {}
-	}
-	return s.watcher.add(keysOf(key).companion(waitQueue), &wake)
 }
 
 // works reports whether subscriptions can be expected to succeed.
@@ -106,7 +97,7 @@ func (w *watcher) connectLocked() {
 }
 
 // dropClosed forgets sub if its client was closed, which a wrapper does when it has a new one.
-// Waiters poll until the next Watch has subscribed again.
+// Watchers poll until the next one has subscribed again.
 func (w *watcher) dropClosed(sub *redis.PubSub) {
 	w.mu.Lock()
 	isCurrent := w.sub == sub
@@ -168,17 +159,17 @@ func (w *watcher) receive(sub *redis.PubSub) {
 		case errors.Is(err, redis.ErrClosed):
 			w.dropClosed(sub)
 			return
-		case isReply(err):
+		case isReply(err): // the connection works, but SUBSCRIBE does not
 			pinged = false
 			w.noteRefusal()
 			time.Sleep(receiveBackoff)
 		case isTimeout(err) && !pinged:
 			pinged = true
 			_ = sub.Ping(ctx)
-		case pinged:
+		case pinged: // go-redis keeps a connection whose read has timed out
 			pinged = false
 			forceReconnect(sub)
-		default:
+		default: // go-redis reconnects at the next call
 			time.Sleep(receiveBackoff)
 		}
 	}
@@ -191,12 +182,12 @@ func forceReconnect(sub *redis.PubSub) {
 	_ = sub.Ping(ctx)
 }
 
-// dispatch wakes the watchers of a channel after a release or a confirmed subscription.
+// dispatch wakes the watchers of a channel after a message or a confirmed subscription.
 func (w *watcher) dispatch(msg any) {
-	var name, turn string
+	var name, payload string
 	switch m := msg.(type) {
 	case *redis.Message:
-		name, turn = m.Channel, m.Payload
+		name, payload = m.Channel, m.Payload
 	case *redis.Subscription:
 		name = m.Channel // after UNSUBSCRIBE too, but then the channel has no watchers
 		if m.Kind == "subscribe" {
@@ -214,7 +205,7 @@ func (w *watcher) dispatch(msg any) {
 
 	// The mutex is not held here, because a watcher may call stop.
 	for _, wake := range wakes {
-		(*wake)(turn)
+		(*wake)(payload)
 	}
 }
 
@@ -237,8 +228,7 @@ func (w *watcher) noteRefusal() {
 	}
 }
 
-// close closes the connection, unless another engine on the same store still watches a key. That
-// engine closes it later.
+// close closes the connection, unless a channel is still watched. Its watcher closes it later.
 func (w *watcher) close() error {
 	w.mu.Lock()
 	sub, watched := w.sub, false
