@@ -16,7 +16,7 @@ LATCHKIT_DATABASES ?= postgres
 NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
 
 # The packages whose behaviour depends on the version of go-redis.
-REDIS_PACKAGES := ./core/internal/redisstore ./core/internal/redlock ./fallback
+REDIS_PACKAGES := ./core/internal/redisconn ./core/internal/redisstore ./core/internal/redlock ./fallback
 
 # The adapters, and the packages that they share.
 ADAPTER_PACKAGES := ./echolock ./ginlock ./grpclock ./httplock ./internal/admit/...
@@ -110,7 +110,7 @@ oldest: oldest-store oldest-adapters $(NESTED:%=oldest-%) ## Test the published 
 oldest-build:
 	GOWORK=off go build ./...
 oldest-store: oldest-build
-	GOWORK=off go test -vet=off ./core/internal/redisstore -run '^Test(Conformance_(Server|Cluster)$$|Network_LostReplies|Hooks_|WriteCount_|Client_|Check_)'
+	GOWORK=off go test -vet=off ./core/internal/redisconn ./core/internal/redisstore -run '^Test(Conformance_(Server|Cluster)$$|Network_LostReplies|Hooks_|WriteCount_|Client_|Check_)'
 oldest-adapters: oldest-build
 	GOWORK=off go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./internal/admit/rpc ./otellock
 $(NESTED:%=oldest-%): oldest-%: oldest-build
@@ -119,7 +119,7 @@ $(NESTED:%=oldest-%): oldest-%: oldest-build
 .PHONY: oldest-redis
 oldest-redis: servers ## Run all tests of the Redis backends with the oldest go-redis
 	GOWORK=off go test -vet=off -parallel 8 $(REDIS_PACKAGES)
-	GOWORK=off GORACE= go test -vet=off ./core/internal/redisstore -run '^TestClient_FirstConcurrentCallsOnCluster$$'
+	GOWORK=off GORACE= go test -vet=off ./core/internal/redisconn -run '^TestClient_FirstConcurrentCallsOnCluster$$'
 
 # These versions need Go 1.26, so they have mod files of their own instead of being in the workspace.
 NEWEST_GO_REDIS := -tags=nomsgpack,goredis_newest -modfile internal/tools/go-redis-newest.mod
@@ -146,7 +146,7 @@ endif
 
 .PHONY: test-clients
 test-clients: servers ## Test every combination of go-redis client type and options; takes about 3 minutes
-	go test ./core/internal/redisstore -run '^TestClientMatrix$$' -count=1 -timeout 15m -matrix.full
+	go test ./core/internal/redisconn -run '^TestClientMatrix$$' -count=1 -timeout 15m -matrix.full
 
 .PHONY: test-ui
 test-ui: ## Test the debug page in Chromium, which it installs; screenshots go to httplock/_artifacts

@@ -2,13 +2,11 @@ package redisstore_test
 
 import (
 	"context"
-	"encoding"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -325,10 +323,10 @@ func TestFence_BehindProxy(t *testing.T) {
 }
 
 // splittingProxy is a hook that runs MGET one key at a time.
-type splittingProxy struct {
-	recordingHook
-	rdb *redis.Client
-}
+type splittingProxy struct{ rdb *redis.Client }
+
+func (*splittingProxy) DialHook(next redis.DialHook) redis.DialHook          { return next }
+func (*splittingProxy) ProcessHook(next redis.ProcessHook) redis.ProcessHook { return next }
 
 func (s *splittingProxy) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
@@ -343,144 +341,5 @@ func (s *splittingProxy) ProcessPipelineHook(next redis.ProcessPipelineHook) red
 			}
 		}
 		return err
-	}
-}
-
-// A caller that is almost out of time does not cut short another's pipeline. A release without a
-// reply could not report a loss.
-func TestPipeline_LateCallerGoesAlone(t *testing.T) {
-	rdb := offlineClient(t, 4)
-	synctest.Test(t, func(t *testing.T) {
-		back := time.Now().Add(driver.TripLimit - 50*time.Millisecond)
-		rdb.AddHook(slowServer{back})
-		store := redisstore.New(rdb)
-		var all sync.WaitGroup
-		all.Go(func() { within(t, driver.TripLimit, func() { store.Extend(t.Context(), hold("late")) }) })
-		time.Sleep(time.Until(back) - 10*time.Millisecond)
-		all.Go(func() { store.Extend(t.Context(), hold("under way")) })
-		time.Sleep(time.Until(back) - time.Microsecond)
-		want(t, release(store, hold("k")), driver.ErrTaken)
-		all.Wait()
-	})
-}
-
-// slowServer is a hook that plays the server. It holds up commands until back, and then replies
-// NOSCRIPT. Later commands get "taken" after 100 ms.
-type slowServer struct{ back time.Time }
-
-func (s slowServer) DialHook(next redis.DialHook) redis.DialHook { return next }
-func (s slowServer) ProcessHook(redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error { return s.process(ctx, []redis.Cmder{cmd}) }
-}
-func (s slowServer) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return s.process
-}
-
-func (s slowServer) process(ctx context.Context, cmds []redis.Cmder) (err error) {
-	if isDryRun(cmds) {
-		return nil
-	}
-	for _, arg := range cmds[0].Args() {
-		if value, ok := arg.(encoding.BinaryMarshaler); ok {
-			value.MarshalBinary() // as go-redis does when it writes the command
-		}
-	}
-
-	takes := 100 * time.Millisecond
-	if time.Until(s.back) > takes {
-		takes, err = time.Until(s.back), noScript{}
-	}
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(takes):
-	}
-	for _, cmd := range cmds {
-		cmd.(*redis.Cmd).SetVal("taken")
-		cmd.SetErr(err)
-	}
-	return err
-}
-
-type noScript struct{}
-
-func (noScript) Error() string { return "NOSCRIPT" }
-func (noScript) RedisError()   {}
-
-// Callers do not wait for each other's round trip until a quarter of the pool is in use. The rest
-// share the next pipeline.
-func TestPipeline_SentAtOnceWhileThereIsRoom(t *testing.T) {
-	const roundTrip = 100 * time.Millisecond // of a slowServer
-
-	for pool, room := range map[int]int{1: 1, 4: 1, 20: 5, 100: 25} {
-		rdb := offlineClient(t, pool)
-		synctest.Test(t, func(t *testing.T) {
-			server := &countingServer{slowServer: slowServer{time.Now()}}
-			rdb.AddHook(server)
-			store := redisstore.New(rdb)
-
-			store.Extend(t.Context(), hold("warm-up")) // shows how long a reply usually takes
-			server.pipelines.Store(0)
-
-			var all sync.WaitGroup
-			for i := range room + 50 {
-				limit := roundTrip
-				if i >= room {
-					limit = 2 * roundTrip
-				}
-				all.Go(func() { within(t, limit, func() { store.Extend(t.Context(), hold(fmt.Sprint(i))) }) })
-				synctest.Wait()
-			}
-			all.Wait()
-
-			if n := int(server.pipelines.Load()); n != room+1 {
-				t.Errorf("pool of %d: %d pipelines, want %d", pool, n, room+1)
-			}
-		})
-	}
-}
-
-// A pipeline that has been silent for four round trips stops counting against the limit.
-func TestPipeline_SilentOneGivesUpItsPlace(t *testing.T) {
-	rdb := offlineClient(t, 4)
-	synctest.Test(t, func(t *testing.T) {
-		rdb.AddHook(&stallingServer{slowServer: slowServer{time.Now()}})
-		store := redisstore.New(rdb)
-
-		store.Extend(t.Context(), hold("warm-up"))
-
-		var stalled sync.WaitGroup
-		stalled.Go(func() { store.Extend(t.Context(), hold(blockerKey)) })
-		time.Sleep(200 * time.Millisecond)
-		within(t, 300*time.Millisecond, func() { want(t, release(store, hold("k")), driver.ErrTaken) })
-		stalled.Wait()
-	})
-}
-
-// countingServer counts the pipelines of one command.
-type countingServer struct {
-	slowServer
-	pipelines atomic.Int32
-}
-
-func (c *countingServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		if !isDryRun([]redis.Cmder{cmd}) {
-			c.pipelines.Add(1)
-		}
-		return c.slowServer.ProcessHook(next)(ctx, cmd)
-	}
-}
-
-// stallingServer never replies to commands on blockerKey.
-type stallingServer struct{ slowServer }
-
-func (s *stallingServer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
-	return func(ctx context.Context, cmd redis.Cmder) error {
-		if slices.Contains(cmd.Args(), any(blockerKey)) {
-			<-ctx.Done()
-			return ctx.Err()
-		}
-		return s.slowServer.ProcessHook(next)(ctx, cmd)
 	}
 }

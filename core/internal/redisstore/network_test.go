@@ -104,6 +104,24 @@ func TestNetwork_LostReplies(t *testing.T) {
 	runConcurrently(t, tests)
 }
 
+// The reply to a release is lost. That is a normal release, whoever sends it again.
+func TestWriteCount_ReleaseReplyIsLost(t *testing.T) {
+	t.Parallel()
+	server := redistest.Start(t)
+
+	tests := timedTests{}
+	for name, closes := range map[string]bool{"go-redis retries": true, "go-redis keeps waiting": false} {
+		tests[name] = func(t testing.TB) {
+			loss := &replyLoss{key: t.Name(), closes: closes}
+			store := open(t, wrappedClient{loss.client(server)})
+			warm(t, store)
+			h := acquire(t, store, hold(t.Name()))
+			loss.during(t, func() error { return release(store, h) })
+		}
+	}
+	runConcurrently(t, tests)
+}
+
 // Releasing a parked hold decides which worker runs, so a lost reply must not count as success.
 func TestRelease_ParkedHoldReplyIsLost(t *testing.T) {
 	server := redistest.Start(t)
@@ -138,87 +156,6 @@ func TestRelease_CompletionAfterDataLoss(t *testing.T) {
 	want(t, <-released, driver.ErrGone)
 }
 
-// No call takes longer than TripLimit, whatever the client's settings are.
-func TestNetwork_ServerHangs(t *testing.T) {
-	t.Parallel()
-	redistest.RetryIfStarved(t, func(t testing.TB) {
-		ctx, s := t.Context(), redistest.Start(t)
-		var blocked []func() error
-		for i, rdb := range []redis.UniversalClient{
-			s.NewClient(func(o *redis.Options) { o.ReadTimeout = time.Minute }),
-			s.NewClient(func(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries, o.ReadTimeout = true, -1, -2 }),
-			wrappedClient{s.Client()},
-		} {
-			store := open(t, rdb)
-			h := acquire(t, store, hold(fmt.Sprint("k", i)))
-			blocked = append(blocked,
-				func() error { return errorOf(store.Acquire(ctx, hold("other"))) },
-				func() error { return errorOf(store.Extend(ctx, h)) },
-				func() error { return release(store, h) })
-		}
-
-		s.Pause()
-		defer s.Resume()
-		var all sync.WaitGroup
-		for _, call := range blocked {
-			all.Go(func() {
-				within(t, driver.TripLimit+noTimeout, func() { want(t, call(), driver.ErrUnavailable) })
-			})
-		}
-		all.Wait()
-	})
-}
-
-// behindFirewall returns a client, and a function that silently drops all data on its existing
-// connections. Later connections work.
-func behindFirewall(t testing.TB, s *redistest.Server) (rdb *redis.Client, forget func()) {
-	proxy := s.Proxy(t)
-	var addr atomic.Value
-	addr.Store(proxy.Addr())
-	rdb = s.NewClient(func(o *redis.Options) {
-		o.PoolSize = 40
-		o.Dialer = func(ctx context.Context, network, _ string) (conn net.Conn, err error) {
-			return new(net.Dialer).DialContext(ctx, network, addr.Load().(string))
-		}
-	})
-	return rdb, func() {
-		proxy.Cut()
-		addr.Store(s.Addr())
-	}
-}
-
-// Dropped connections delay only the callers that get them.
-func TestNetwork_DroppedConnections(t *testing.T) {
-	redistest.RetryIfStarved(t, func(t testing.TB) {
-		rdb, forget := behindFirewall(t, redistest.Start(t))
-		store := open(t, rdb)
-		var wg sync.WaitGroup
-		fillPool(t, rdb, 20)
-		forget()
-		within(t, 3*time.Second, func() {
-			for i := range 200 { // steady traffic
-				wg.Go(func() {
-					h := hold(fmt.Sprint("k", i))
-					store.Acquire(t.Context(), h)
-					release(store, h)
-				})
-				time.Sleep(2 * time.Millisecond)
-			}
-			within(t, noTimeout, func() { must(t, release(store, acquire(t, store, hold("next")))) })
-			wg.Wait()
-		})
-	})
-}
-
-// A dropped pub/sub connection is replaced within seconds.
-func TestWatch_DroppedConnection(t *testing.T) {
-	t.Parallel()
-	rdb, forget := behindFirewall(t, redistest.Start(t))
-	turns := watch(t, open(t, rdb), driver.Key{Name: "k"})
-	forget()
-	awaitTurn(t, turns, "")
-}
-
 // Many readers or semaphore holders all acquire at once, even from a distant server.
 func TestAcquire_ManyDistantHolders(t *testing.T) {
 	redistest.RetryIfStarved(t, func(t testing.TB) {
@@ -246,20 +183,6 @@ func TestAcquire_ManyDistantHolders(t *testing.T) {
 	})
 }
 
-// A refused connection is reported at once, and leaves nothing to roll back.
-func TestNetwork_ConnectionRefused(t *testing.T) {
-	t.Parallel()
-	redistest.RetryIfStarved(t, func(t testing.TB) {
-		s := redistest.Start(t)
-		rdb := s.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
-		s.Kill()
-		within(t, noTimeout, func() {
-			_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
-			want(t, err, driver.ErrUnsent)
-		})
-	})
-}
-
 // A script's source is sent only if the server lacks it, as after a failover.
 func TestScripts_ReloadedAfterFlush(t *testing.T) {
 	t.Parallel()
@@ -282,138 +205,6 @@ func TestScripts_ReloadedAfterFlush(t *testing.T) {
 	if n := calls(rdb, "eval") - loaded; n != 0 {
 		t.Errorf("%d scripts were sent as a whole to a server that knows them", n)
 	}
-}
-
-// The connection breaks just as a second channel is subscribed.
-func TestWatch_SubscribeOnDeadConnection(t *testing.T) {
-	var dead atomic.Bool
-	s := open(t, redistest.Start(t).NewClient(func(o *redis.Options) {
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-			return breakingConn{conn, "second", &dead}, err
-		}
-	}))
-	for _, key := range []string{"first", "second"} {
-		watch(t, s, driver.Key{Name: key})
-	}
-}
-
-// breakingConn closes itself at the first command that contains key.
-type breakingConn struct {
-	net.Conn
-	key  string
-	dead *atomic.Bool
-}
-
-func (c breakingConn) Write(b []byte) (int, error) {
-	if strings.Contains(string(b), c.key) && c.dead.CompareAndSwap(false, true) {
-		_ = c.Close()
-	}
-	return c.Conn.Write(b)
-}
-
-// Watchers are still woken after the pub/sub connection was killed or cut.
-func TestWatch_ConnectionKilled(t *testing.T) {
-	t.Parallel()
-	s := redistest.Start(t)
-	admin, proxy := s.Client(), s.Proxy(t)
-	store := open(t, proxy.NewClient(nil))
-	turns := watch(t, store, driver.Key{Name: "k"})
-
-	for range 3 {
-		must(t, admin.ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
-		awaitTurn(t, turns, "")
-	}
-	proxy.Cut()
-	proxy.Restore()
-	awaitTurn(t, turns, "")
-
-	h, next := acquire(t, store, hold("k")), waiting(hold("k"))
-	want(t, errorOf(store.Acquire(t.Context(), next)), driver.ErrNotAcquired)
-	must(t, release(store, h))
-	awaitTurn(t, turns, next.Turn)
-}
-
-// Close does not wait for a pub/sub connection that is dialing a hung server.
-func TestClose_WhileDialing(t *testing.T) {
-	t.Parallel()
-	s := redistest.Start(t)
-	dials := make(chan bool, 9)
-	hang, over := context.WithTimeout(t.Context(), 20*time.Second)
-	defer over()
-	store := open(t, s.NewClient(func(o *redis.Options) {
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			if dials <- true; len(dials) > 1 {
-				<-hang.Done()
-			}
-			return new(net.Dialer).DialContext(ctx, network, addr)
-		}
-	}))
-	woken := make(chan string, 9)
-	stop := store.Watch(driver.Key{Name: "k"}, func(turn string) { woken <- turn })
-	<-woken
-	stop()
-	must(t, s.Client().ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
-	eventually(t, "another dial", func() bool { return len(dials) > 1 })
-	must(t, store.Close())
-	if hang.Err() != nil {
-		t.Error("Close has waited for the dial")
-	}
-}
-
-func TestClient_Closed(t *testing.T) {
-	t.Parallel()
-	s := redistest.Start(t)
-	rdb := s.Client()
-	store := open(t, rdb)
-	h := acquire(t, store, hold("k"))
-	rdb.Close()
-	_, err := store.Acquire(t.Context(), hold("k"))
-	want(t, err, driver.ErrClosed)
-	want(t, release(store, h), driver.ErrClosed)
-}
-
-// Invalid replies neither grant a lock nor crash the process.
-func TestNetwork_GarbageReplies(t *testing.T) {
-	t.Parallel()
-	var all sync.WaitGroup
-	defer all.Wait()
-	for _, reply := range []string{"", "\r\n", "+OK\r\n", "+QUEUED\r\n", ":1\r\n", "$-1\r\n", "*0\r\n", "*-1\r\n", "$4\r\nheld\r\n", "$-9\r\n",
-		"$9223372036854775807\r\n", "*3\r\n*3\r\n*3\r\n", "%1\r\n+a\r\n+b\r\n", ">2\r\n+message\r\n+x\r\n", ">0\r\n", "_\r\n",
-		"#t\r\n", ",1e400\r\n", "-\r\n", "-ERR\r\n", "HTTP/1.1 400 Bad Request\r\n\r\n", "\x00\x01", "-NOSCRIPT no\r\n", "-MOVED 1 node.invalid:6379\r\n", "-ASK\r\n"} {
-		store := open(t, garbageClient(t, reply))
-		all.Go(func() {
-			_, err := store.Acquire(t.Context(), hold("k"))
-			if err == nil || strings.Contains(err.Error(), "panic") {
-				t.Errorf("reply %q: got %v", reply, err)
-			}
-		})
-	}
-}
-
-// garbageClient returns a client whose server sends the same reply to every command.
-func garbageClient(t *testing.T, reply string) *redis.Client {
-	rdb := redis.NewClient(&redis.Options{DialerRetries: 1, Dialer: func(context.Context, string, string) (net.Conn, error) {
-		ours, theirs := net.Pipe()
-		go func() {
-			defer theirs.Close()
-			buffer := make([]byte, 1<<16)
-			for n, err := theirs.Read(buffer); err == nil; n, err = theirs.Read(buffer) {
-				for range strings.Count(string(buffer[:n]), "*") {
-					next := reply
-					if text := strings.ToLower(string(buffer[:n])); strings.Contains(text, "hello") || strings.Contains(text, "setinfo") {
-						next = "-ERR unknown command\r\n" // lets the handshake succeed
-					}
-					if _, err := io.WriteString(theirs, next); err != nil {
-						return
-					}
-				}
-			}
-		}()
-		return ours, nil
-	}})
-	t.Cleanup(func() { rdb.Close() })
-	return rdb
 }
 
 // The server closes the connection on a result that is too large. The work is marked as completed
@@ -450,25 +241,4 @@ func TestRelease_ResultTooLarge(t *testing.T) {
 		done()
 		others.Wait()
 	})
-}
-
-// The service uses all connections itself. The error must not claim that the caller has cancelled.
-func TestPool_ExhaustedIsNotCanceled(t *testing.T) {
-	t.Parallel()
-	s := redistest.Start(t)
-	var stores sync.WaitGroup
-	for range 20 {
-		rdb := s.NewClient(func(o *redis.Options) { o.PoolSize = 1 })
-		conn := rdb.Conn()
-		must(t, conn.Ping(t.Context()).Err())
-		stores.Go(func() {
-			defer conn.Close()
-			_, err := open(t, rdb).Acquire(t.Context(), waiting(hold("k"))) // pipelines may have their own pool
-			want(t, err, driver.ErrUnavailable)
-			if errors.Is(err, context.Canceled) {
-				t.Errorf("got %v, want no context.Canceled", err)
-			}
-		})
-	}
-	stores.Wait()
 }

@@ -1,4 +1,4 @@
-package redisstore_test
+package redisconn_test
 
 import (
 	"context"
@@ -106,9 +106,6 @@ func (h *printingHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 		return next(ctx, cmds)
 	}
 }
-
-// usedAsItIs configures a client so that the store does not have to clone it.
-func usedAsItIs(o *redis.Options) { o.ContextTimeoutEnabled, o.MaxRetries = true, -1 }
 
 // Two tenants use the same key. Neither sees the other's lock or result, whatever the client.
 func TestHooks_RewritingAppliesToEveryCommand(t *testing.T) {

@@ -2,7 +2,7 @@
 
 // These clients do not exist in older versions of go-redis, so only make newest compiles this file.
 
-package redisstore_test
+package redisconn_test
 
 import (
 	"errors"

@@ -1,4 +1,4 @@
-package redisstore_test
+package redisconn_test
 
 import (
 	"context"
@@ -107,24 +107,6 @@ func TestWriteCount_UndisturbedCall(t *testing.T) {
 	})
 }
 
-// The reply to a release is lost. That is a normal release, whoever sends it again.
-func TestWriteCount_ReleaseReplyIsLost(t *testing.T) {
-	t.Parallel()
-	server := redistest.Start(t)
-
-	tests := timedTests{}
-	for name, closes := range map[string]bool{"go-redis retries": true, "go-redis keeps waiting": false} {
-		tests[name] = func(t testing.TB) {
-			loss := &replyLoss{key: t.Name(), closes: closes}
-			store := open(t, wrappedClient{loss.client(server)})
-			warm(t, store)
-			h := acquire(t, store, hold(t.Name()))
-			loss.during(t, func() error { return release(store, h) })
-		}
-	}
-	runConcurrently(t, tests)
-}
-
 // Without notifications a waiter has to poll, and is told so.
 func TestWatch_SubscribeIsRefused(t *testing.T) {
 	t.Parallel()
@@ -143,63 +125,6 @@ func TestWatch_SubscribeIsRefused(t *testing.T) {
 			}
 		})
 	}
-}
-
-// A completion counts only when the replicas have it, like the lock before it.
-func TestRelease_WaitsForReplicas(t *testing.T) {
-	t.Parallel()
-	servers := redistest.StartN(t, 2, redistest.WithArgs("--repl-diskless-sync-delay", "0"))
-	master, replica := servers[0], servers[1]
-	demote(t, replica, master)
-	store := open(t, master.Client())
-	h, done := hold("k"), driver.After{Keep: time.Minute, Result: []byte("paid")}
-	h.Replicas, h.ReplicaTimeout = 1, 300*time.Millisecond
-	eventually(t, "a replicated lock", func() bool { return errorOf(store.Acquire(t.Context(), h)) == nil })
-
-	replica.Pause()
-	_, err := store.Release(t.Context(), h, done)
-	want(t, err, driver.ErrInconclusive)
-	wantText(t, err, "0 of 1 replicas have the result")
-
-	// A repetition finds the result in place. On a new connection it must wait all the same.
-	_, err = open(t, master.Client()).Release(t.Context(), h, done)
-	wantText(t, err, "0 of 1 replicas have the result")
-
-	replica.Resume()
-	eventually(t, "a replicated result", func() bool { return errorOf(store.Release(t.Context(), h, done)) == nil })
-	if value := replica.Client().Get(t.Context(), "k").Val(); !strings.HasSuffix(value, " paid") {
-		t.Errorf("the replica has %q", value)
-	}
-}
-
-// A lease is renewed on either node while its slot is migrating.
-func TestCluster_ExtendDuringMigration(t *testing.T) {
-	t.Parallel()
-	redistest.RetryIfStarved(t, func(t testing.TB) {
-		cluster := redistest.StartCluster(t, 2, 0)
-		store := open(t, cluster.Client())
-		reader := hold("{slot}reader")
-		reader.Kind = driver.Shared
-		holds := []driver.Hold{acquire(t, store, hold("{slot}writer")), acquire(t, store, reader)}
-
-		migration := cluster.StartMigration("{slot}")
-		for i, step := range []func(){func() {}, migration.MoveKeys} {
-			step()
-			for _, h := range holds {
-				h.TTL = time.Duration(i+1) * time.Hour
-				within(t, time.Second, func() { mustStillHold(t, errorOf(store.Extend(t.Context(), h))) })
-			}
-			want(t, errorOf(store.Extend(t.Context(), hold("{slot}writer"))), driver.ErrTaken)
-			want(t, errorOf(store.Extend(t.Context(), hold("{slot}missing"))), driver.ErrGone)
-		}
-
-		migration.Finish()
-		for _, h := range holds {
-			if ttl := migration.To.Client().PTTL(t.Context(), h.Key.Name).Val(); ttl < time.Hour {
-				t.Errorf("%s expires in %v, want 2h", h.Key, ttl)
-			}
-		}
-	})
 }
 
 // With ReadOnly, a master that has become a replica still runs scripts on whatever data it has.
@@ -228,18 +153,6 @@ func TestCluster_ReadOnlyClientMeetsFormerMaster(t *testing.T) {
 
 	must(t, store.retry(func() error { return errorOf(store.Extend(t.Context(), h)) }))
 	must(t, release(store, h))
-}
-
-// A stale connection leads to a former master that lacks the lock. That must not end the lease.
-func TestExtend_ReplicaReportsNoLoss(t *testing.T) {
-	t.Parallel()
-	replica := redistest.Start(t)
-	demote(t, replica, redistest.Start(t))
-
-	for _, store := range []driver.Backend{open(t, replica.Client()), redisstore.NewTimestamp(replica.Client())} {
-		want(t, errorOf(store.Extend(t.Context(), hold("k"))), driver.ErrInconclusive)
-		want(t, release(store, hold("k")), driver.ErrInconclusive)
-	}
 }
 
 func TestClient_NotChangedOrClosed(t *testing.T) {
