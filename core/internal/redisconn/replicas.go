@@ -23,7 +23,7 @@ func (r *Request) WaitForReplicas(replicas int, timeout time.Duration) {
 func Millis(d time.Duration) int64 { return int64((d + time.Millisecond - 1) / time.Millisecond) }
 
 // CheckReplicas returns a classified error if r has waited for replicas and too few have
-// acknowledged it. The message calls the data that r wrote what.
+// acknowledged it. what names the written data in the message.
 func (rt *Router) CheckReplicas(r *Request, what string) error {
 	if r.replicaWait == 0 {
 		return nil

@@ -46,11 +46,14 @@ func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, followUp func() [
 			grant = driver.Grant{} // the engine releases it
 		}
 	}
+
+	// This is set with an error too, because a send without a reply may still arrive.
 	grant.Repeated = r.ReplyLost()
 	if err == nil {
 		return grant, r.FollowUps(), nil
 	}
 
+	// A waiter that will not be notified of the release has to poll.
 	if busy, ok := err.(*driver.NotAcquiredError); ok && !s.router.CanSubscribe() { //nolint:errorlint // it is never wrapped here
 		busy.Silent = true
 	}
@@ -62,6 +65,7 @@ func (s *Store) AcquireAnd(ctx context.Context, h driver.Hold, followUp func() [
 	return grant, nil, err
 }
 
+// acquire tries plain commands where they may be enough, and otherwise runs the script.
 func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err error) {
 	second := r.Deadline().Unix()
 	ignoresQueue := !h.Fair && h.Turn == ""
@@ -114,6 +118,7 @@ func (s *Store) acquireWithSetNX(r *request, h driver.Hold) (grant driver.Grant,
 		return grant, err
 	}
 
+	// On another node the script goes on, because it is one command and can follow a redirection.
 	r.batch = single
 	if s.router.Reroute(&r.Request, err) {
 		return grant, errNeedsScript
@@ -146,7 +151,8 @@ func (setNX) appendCommands(commands []redis.Cmder, batch []*redisconn.Request) 
 	return commands
 }
 
-// readSetNX returns what the replies to [setNX] mean for r.
+// readSetNX returns what the replies to [setNX] mean for r. The commands were not atomic, so it
+// grants or refuses only if they agree, and leaves all other cases to the script.
 func (s *Store) readSetNX(r *request, key driver.Key) (grant driver.Grant, err error) {
 	n := r.batchSize
 	setErr := r.Command.Err()
@@ -155,11 +161,14 @@ func (s *Store) readSetNX(r *request, key driver.Key) (grant driver.Grant, err e
 	pttl := r.commands[n+2+r.index].(*redis.IntCmd)
 	r.HadEffect = setErr == nil
 
-	// A full server refuses SET, but still shows who holds the key or that its work is completed.
+	// A full server refuses SET, but still shows who holds the key or that its work is completed. A
+	// node that redirects does not, because its copy of the key may be out of date.
 	setFailed := setErr != nil && setErr != redis.Nil
 	if setFailed && (pttl.Val() <= 0 || redisconn.IsRedirect(setErr)) {
 		return grant, setErr
 	}
+
+	// The script has another clock, and is used from now on.
 	if redisconn.IsForbidden(clock.Err()) {
 		s.timeRefused.Store(true)
 		return grant, errNeedsScript
@@ -167,23 +176,33 @@ func (s *Store) readSetNX(r *request, key driver.Key) (grant driver.Grant, err e
 	if err = cmp.Or(clock.Err(), pttl.Err()); err != nil {
 		return grant, err
 	}
+
+	// A failure of MGET is final only if it has to be this request's own. In a batch another key may
+	// have caused it, and after CROSSSLOT the script switches to the counter of the lock's slot.
 	if err = mget.Err(); err != nil && n == 1 && !redisconn.IsCrossSlot(err) {
 		return grant, err
 	}
-	if err != nil || len(mget.Val()) <= n { // perhaps because of another key of the batch
+	if err != nil || len(mget.Val()) <= n {
 		return grant, errNeedsScript
 	}
 
+	// The clock is a valid fencing token only if it is greater than every token issued before. An
+	// invalid counter is left to the script, which reports it.
 	now, value := clock.Val().UnixMicro(), mget.Val()[r.index]
 	counterIsAhead := slices.ContainsFunc(mget.Val()[n:], func(counter string) bool {
 		last, err := strconv.ParseInt(cmp.Or(counter, "0"), 10, 64)
 		return err != nil || last >= now
 	})
+
 	isOwn := value == string(r.Value)
 	switch {
-	case isOwn && r.HadEffect && !counterIsAhead:
+	case isOwn && setErr == nil && !counterIsAhead:
+		// This SET came before TIME, and MGET shows that the key was still held after it. A key that an
+		// earlier send has set is left to the script.
 		return driver.Grant{Fence: now}, nil
 	case !isOwn && value != "" && pttl.Val() > 0:
+		// The value is empty if the key has just been freed, or is not a string because it has several
+		// holders. Without a TTL there is no time to report.
 		return grant, notAcquired(key, value, pttl.Val())
 	}
 	return grant, errNeedsScript

@@ -51,6 +51,7 @@ func (s *Store) Release(ctx context.Context, h driver.Hold, after driver.After) 
 func (s *Store) release(r *request, h driver.Hold, after driver.After) (others bool, err error) {
 	r.Size = len(after.Result)
 
+	// Only a release that neither leaves the wait queue nor stores a completion can be batched.
 	var args []any
 	if h.Turn != "" || after.Keep > 0 {
 		args = append(args, h.Kind.String()+" "+h.Turn)
@@ -62,7 +63,7 @@ func (s *Store) release(r *request, h driver.Hold, after driver.After) (others b
 	}
 
 	reply, err := s.run(s.scripts.release, r, args...)
-	if reply.status() == statusUnbatched {
+	if reply.status() == statusUnbatched { // the key has a wait queue, or another value
 		r.batch = single
 		reply, err = s.run(s.scripts.release, r)
 	}
