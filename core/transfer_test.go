@@ -521,3 +521,21 @@ func TestResume_BadTokens(t *testing.T) {
 	}
 	release(t, resume(t, locks, token))
 }
+
+// The waiter was refused with the lease's TTL, and must learn that the parked hold ends sooner.
+func TestTransfer_WaiterNoticesShorterTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		local := core.Local()
+		lease, other := acquire(t, newLocks(t, local), "k"), newLocks(t, local)
+		waiter := make(chan *core.Lease)
+		go func() { waiter <- acquire(t, other, "k", core.WithWait(core.Forever)) }()
+		synctest.Wait()
+
+		const ttl = 100 * time.Millisecond
+		_, err := lease.Transfer(t.Context(), ttl)
+		must(t, err)
+		if took := timeOf(func() { release(t, <-waiter) }); took < ttl || took > 2*ttl {
+			t.Errorf("the waiter got the key after %v", took)
+		}
+	})
+}

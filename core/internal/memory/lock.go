@@ -76,21 +76,22 @@ func (l *lock) enqueue(h driver.Hold, deadline time.Time) {
 
 func (l *lock) dequeue(turn string) bool { return l.waiters() > 0 && l.queue.dequeue(turn) }
 
-// nextTurn returns the turn to wake, which is "" for everybody. It reports false if no waiter can
-// get the key or learn that the work is done.
-func (l *lock) nextTurn(now time.Time) (turn string, ok bool) {
-	if holder := l.holders.first(earliestFirst); holder != nil && holder.Kind == driver.Exclusive {
-		return "", false
-	}
+func (l *lock) isHeldExclusively() bool {
+	holder := l.holders.first(earliestFirst)
+	return holder != nil && holder.Kind == driver.Exclusive
+}
+
+// nextTurn returns the turn to wake, which is "" for everybody.
+func (l *lock) nextTurn(now time.Time) string {
 	if l.done != nil || l.waiters() == 0 {
-		return "", true
+		return ""
 	}
 
 	// Only readers enter together. Waking all waiters for one permit would cost a call for each.
 	if next := l.queue.next(l.holders.len(), now); next != nil && next.Kind != driver.Shared {
-		return next.Turn, true
+		return next.Turn
 	}
-	return "", true
+	return ""
 }
 
 // release ends h and stores the completion that after asks for. It reports whether waiters are

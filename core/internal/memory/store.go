@@ -128,7 +128,9 @@ func (s *Store) Release(_ context.Context, h driver.Hold, after driver.After) (o
 	changed, err := l.release(h, after, now)
 	others = l.waiters() > 0
 
-	s.saveAndUnlock(l, now, wasQueued || changed)
+	// A holder that leaves wakes the waiters even if a joined one stays, because that may expire sooner.
+	letsOthersPass := wasQueued && !l.isHeldExclusively()
+	s.saveAndUnlock(l, now, changed || letsOthersPass)
 	return others, err
 }
 
@@ -205,10 +207,7 @@ func (s *Store) saveAndUnlock(l *lock, now time.Time, changed bool) {
 	var watchers []*func(string)
 	var turn string
 	if changed {
-		var ok bool
-		if turn, ok = l.nextTurn(now); ok {
-			watchers = s.watchers[l.name]
-		}
+		turn, watchers = l.nextTurn(now), s.watchers[l.name]
 	}
 
 	s.saveLocked(l)

@@ -71,7 +71,9 @@ func (ck *checker) afterTransfer(c *claim, err error, ttl time.Duration) {
 	defer ck.mu.Unlock()
 	ck.note(c.key, "%s has transferred it for %v: %v", c.name, ttl, err)
 	if err == nil {
-		ck.drop(c, time.Now().Add(ttl+ttl/50))
+		// No wake-up announces the expiry, so a fair waiter finds it with its next heartbeat.
+		const heartbeat = 350 * time.Millisecond
+		ck.drop(c, time.Now().Add(ttl+ttl/50+heartbeat))
 		return
 	}
 
