@@ -101,7 +101,7 @@ func frameworkPrelude(text string) string {
 }
 
 func usesPackage(text, pkg string) bool {
-	return regexp.MustCompile(`\b` + pkg + `\.`).MatchString(text)
+	return regexp.MustCompile(`\b` + pkg + `\.[A-Z]`).MatchString(text)
 }
 
 // addHeader adds the package clause and the imports.
