@@ -52,7 +52,7 @@ func (w *waiter) rejectReplyLocked(granted bool) error {
 	case w.locks.state != engineOpen:
 		return ErrClosed
 	case !time.Now().Before(leaseDeadline(w.Since, w.TTL)):
-		return fmt.Errorf("%w: the reply arrived after the TTL of %v had passed", ErrUnavailable, w.TTL)
+		return fmt.Errorf("%w: the reply arrived after the TTL of %v had passed", driver.ErrInconclusive, w.TTL)
 	}
 	return nil
 }

@@ -200,6 +200,7 @@ func otherErrorsDoNotFailOpen(t *testing.T, c Contract) {
 		"denied":           {Options{Locker: withClient(func(o *redis.Options) { o.Username, o.Password = "nobody", "wrong" })}, admit.Misuse},
 		"wrong DB":         {Options{Locker: withClient(func(o *redis.Options) { o.DB = 99 })}, admit.Unavailable},
 		"closed":           {Options{Locker: closed}, admit.Unavailable},
+		"a late reply":     {Options{Locker: locksOn(t, lateBackend{core.Local()}, core.WithTTL(core.MinTTL))}, admit.Unavailable},
 		"too many waiters": {Options{Locker: RefusingLocker(core.ErrTooManyWaiters)}, admit.Unavailable},
 		"quarantine":       {Options{Locker: RefusingLocker(&core.QuarantineError{})}, admit.Unavailable},
 		"outer lease lost": {Options{Locker: RefusingLocker(fmt.Errorf("%w: %w", core.ErrLost, core.ErrUnavailable))}, admit.Unavailable},
@@ -212,6 +213,14 @@ func otherErrorsDoNotFailOpen(t *testing.T, c Contract) {
 			t.Errorf("%s: %+v, want %v", name, result, test.want)
 		}
 	}
+}
+
+// lateBackend is healthy, but its grants arrive after their TTL.
+type lateBackend struct{ core.Backend }
+
+func (b lateBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	defer time.Sleep(h.TTL)
+	return b.Backend.Acquire(ctx, h)
 }
 
 // stalledBackend is healthy, but replies to no Acquire until its gate is opened.
@@ -269,11 +278,12 @@ func lossEndsHandlerThatMayFailOpen(t *testing.T, c Contract) {
 	}
 }
 
-// retention is one of the ways to keep a key after a success.
+// retention lists the ways to keep a key after a success.
 var retention = map[string]Options{"replay": {Replay: keep}, "cooldown": {Cooldown: keep}}
 
-// retryAfter serves a call with first, and returns "runs", "replayed" or "completed" for its retry.
-func (c Contract) retryAfter(t *testing.T, o Options, first func(context.Context, *core.Locks) error) string {
+// outcomeOfRetry serves a call with first, and says whether its retry "runs", or is "replayed" or
+// "completed".
+func (c Contract) outcomeOfRetry(t *testing.T, o Options, first func(context.Context, *core.Locks) error) string {
 	locks := c.locks(t)
 	o.Locker, o.Acquire = locks, waitForFirst
 	var runs atomic.Int32
@@ -322,7 +332,7 @@ func marksDecideRetry(t *testing.T, c Contract) {
 					want = "completed"
 				}
 
-				got := c.retryAfter(t, options, func(ctx context.Context, _ *core.Locks) error {
+				got := c.outcomeOfRetry(t, options, func(ctx context.Context, _ *core.Locks) error {
 					for _, mark := range test.marks {
 						mark(ctx)
 					}
@@ -339,7 +349,7 @@ func marksDecideRetry(t *testing.T, c Contract) {
 func doneOutlastsLoss(t *testing.T, c Contract) {
 	for kind, options := range retention {
 		t.Run(kind, func(t *testing.T) {
-			got := c.retryAfter(t, options, func(ctx context.Context, locks *core.Locks) error {
+			got := c.outcomeOfRetry(t, options, func(ctx context.Context, locks *core.Locks) error {
 				c.MarkDone(ctx)
 				for _, lease := range locks.Leases() {
 					locktest.Lose(t, locks, lease.Key)
