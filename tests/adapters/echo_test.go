@@ -11,7 +11,7 @@ import (
 func TestEchoAdapters_SameAPI(t *testing.T) {
 	toV5 := strings.NewReplacer("echolock", "echo5lock", "echo/v4", "echo/v5", "echo.Context", "*echo.Context",
 		"status := c.Response().Status", "_, status := echo.ResolveResponseStatus(c.Response(), err)")
-	for _, file := range []string{"keys.go", "options.go", "example_test.go"} {
+	for _, file := range []string{"keys.go", "options.go", "idempotency.go", "marks.go", "example_test.go"} {
 		v4, err := os.ReadFile("../../echolock/" + file)
 		if err != nil {
 			t.Fatal(err)

@@ -17,21 +17,7 @@ func RunHTTPOnRedis(t *testing.T, h HTTP) {
 	server := redistest.Start(t)
 	rdb := server.Client()
 	a := h.adapter("HTTP/1.1")
-	a.Locks = func(t *testing.T) *core.Locks {
-		t.Helper()
-		locks, err := core.New(core.Redis(rdb), core.WithPrefix(t.Name()+":"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
-			defer cancel()
-			if err := locks.Close(ctx); err != nil {
-				t.Errorf("Close: %v", err)
-			}
-		})
-		return locks
-	}
+	a.Locks = func(t *testing.T) *core.Locks { return locksOn(t, core.Redis(rdb)) }
 	a.Lose = func(ctx context.Context, _ *core.Locks, _ string) error {
 		return rdb.FlushDB(ctx).Err()
 	}
