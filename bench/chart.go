@@ -17,13 +17,30 @@ type panel struct {
 	title, subtitle string
 }
 
-var panels = []panel{
-	{"distant", "1000 a second", unitP50, "Redis 1 ms away, 1,000 requests/s", "median of a lock and its release"},
-	{"contended", "1 ms of work", unitTime, "One key, 32 callers, 1 ms of work", "time per grant"},
-	{"contended", "10 ms of work", unitP99Wait, "One key, 32 callers, 10 ms of work", "p99 wait for the lock"},
-	{"free", "1 goroutine", unitTime, "Free keys, 1 goroutine", "wall time per lock"},
-	{"free", "8 goroutines", unitTime, "Free keys, 8 goroutines", "wall time per lock"},
-	{"free", "128 goroutines", unitTime, "Free keys, 128 goroutines", "wall time per lock"},
+// chartRow is a row of panels that compare the same candidates.
+type chartRow struct {
+	candidates []string
+	panels     [panelsPerRow]panel
+}
+
+var chartRows = []chartRow{
+	{[]string{latchkitName, asyncName, redislockName}, [...]panel{
+		requestPanel(distances[0]), requestPanel(distances[1]), requestPanel(distances[2]),
+	}},
+	{libraries, [...]panel{
+		{"distant", "1000 a second", unitP50, "Redis 1 ms away, 1,000 requests/s", "median of a lock and its release"},
+		{"contended", "1 ms of work", unitTime, "One key, 32 callers, 1 ms of work", "time per grant"},
+		{"contended", "10 ms of work", unitP99Wait, "One key, 32 callers, 10 ms of work", "p99 wait for the lock"},
+	}},
+	{libraries, [...]panel{
+		{"free", "1 goroutine", unitTime, "Free keys, 1 goroutine", "wall time per lock"},
+		{"free", "8 goroutines", unitTime, "Free keys, 8 goroutines", "wall time per lock"},
+		{"free", "128 goroutines", unitTime, "Free keys, 128 goroutines", "wall time per lock"},
+	}},
+}
+
+func requestPanel(d distance) panel {
+	return panel{"request", d.title, unitP50, "A gin request, " + d.title, "median at the client"}
 }
 
 // theme has the colors of a chart. GitHub picks the one that matches the reader's setting.
@@ -37,9 +54,9 @@ var themes = []theme{
 // The layout, in pixels.
 const (
 	panelsPerRow = 3
-	namesWidth   = 90
-	panelWidth   = 270
-	panelHeight  = 160
+	namesWidth   = 210
+	panelWidth   = 280
+	rowGap       = 14
 	titleHeight  = 46
 	barPitch     = 25
 	longestBar   = 180
@@ -66,31 +83,30 @@ type canvas struct {
 }
 
 func chart(samples string, th theme) string {
-	c := &canvas{theme: th}
-	height := panelHeight * ((len(panels) + panelsPerRow - 1) / panelsPerRow)
-	fmt.Fprintf(c, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="system-ui, sans-serif" font-size="13">`+"\n",
-		namesWidth+panelWidth*panelsPerRow, height+20)
-
-	for i, p := range panels {
-		column, top := i%panelsPerRow, i/panelsPerRow*panelHeight
-		if column == 0 {
-			for row, name := range libraries {
-				c.write(0, top+titleHeight+row*barPitch+13, th.text, name == latchkitName, name)
-			}
+	c, top := &canvas{theme: th}, 0
+	for _, r := range chartRows {
+		for bar, name := range r.candidates {
+			c.write(0, top+titleHeight+bar*barPitch+13, th.text, isLatchkit(name), name)
 		}
-		c.drawPanel(namesWidth+column*panelWidth, top, p, samples)
+		for column, p := range r.panels {
+			c.drawPanel(namesWidth+column*panelWidth, top, p, r.candidates, samples)
+		}
+		top += titleHeight + len(r.candidates)*barPitch + rowGap
 	}
+	c.write(namesWidth, top+10, th.muted, false, "Shorter is better. Each panel has its own scale.")
 
-	c.write(namesWidth, height+10, th.muted, false, "Shorter is better. Each panel has its own scale.")
-	return c.String() + "</svg>\n"
+	return fmt.Sprintf(`<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" font-family="system-ui, sans-serif" font-size="13">`+"\n%s</svg>\n",
+		namesWidth+panelWidth*panelsPerRow, top+20, c.String())
 }
 
-func (c *canvas) drawPanel(left, top int, p panel, samples string) {
+func isLatchkit(candidate string) bool { return candidate == latchkitName || candidate == asyncName }
+
+func (c *canvas) drawPanel(left, top int, p panel, candidates []string, samples string) {
 	c.write(left, top+16, c.text, true, p.title)
 	c.write(left, top+34, c.muted, false, p.subtitle)
 
-	nanos, longest := make([]float64, len(libraries)), 0.0
-	for row, name := range libraries {
+	nanos, longest := make([]float64, len(candidates)), 0.0
+	for row, name := range candidates {
 		nanos[row] = median(valuesOf(samples, benchmarkName(p.scenario, p.label, name), p.unit))
 		if p.unit != unitTime {
 			nanos[row] *= 1e6
@@ -100,7 +116,7 @@ func (c *canvas) drawPanel(left, top int, p panel, samples string) {
 		}
 	}
 
-	for row, name := range libraries {
+	for row, name := range candidates {
 		y := top + titleHeight + row*barPitch
 		if math.IsNaN(nanos[row]) {
 			c.write(left, y+13, c.muted, false, "not measured")
@@ -108,7 +124,7 @@ func (c *canvas) drawPanel(left, top int, p panel, samples string) {
 		}
 
 		color := c.bar
-		if name == latchkitName {
+		if isLatchkit(name) {
 			color = c.latchkitBar
 		}
 		width := max(2, int(longestBar*nanos[row]/longest))

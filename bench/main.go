@@ -23,6 +23,7 @@ type scenario struct {
 }
 
 var scenarios = []scenario{
+	{name: "request", run: requests, timeout: time.Minute},
 	{name: "free", run: freeKeys, timeout: time.Minute},
 	{name: "distant", run: distantRedis, timeout: time.Minute},
 	{name: "contended", run: contendedKey, timeout: 2 * time.Minute},

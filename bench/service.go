@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"time"
+
+	"github.com/bsm/redislock"
+	"github.com/gin-gonic/gin"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/ginlock"
+)
+
+// route is one way to protect a handler with latchkit.
+type route struct {
+	title, path      string
+	replay, cooldown bool
+}
+
+var (
+	lockRoute   = route{title: "a lock", path: "/lock/"}
+	replayRoute = route{title: "replay and a lock", path: "/replay/", replay: true}
+
+	routes = []route{lockRoute, replayRoute, {title: "replay and a cooldown", path: "/cooldown/", replay: true, cooldown: true}}
+)
+
+// service is one instance of a gin service on a socket, with a Redis client of its own.
+type service struct {
+	server *httptest.Server
+	rdb    *redis.Client
+	locks  *core.Locks
+	runs   atomic.Int64 // of the handler
+}
+
+// startService starts a service whose routes are protected in the way that candidate names.
+func startService(addr, candidate string) *service {
+	s := &service{rdb: redis.NewClient(&redis.Options{Addr: addr})}
+
+	var opts []core.Option
+	if candidate == asyncName {
+		opts = append(opts, core.WithAsyncRelease())
+	}
+	var err error
+	s.locks, err = core.New(core.Redis(s.rdb), opts...)
+	check(err)
+
+	r := newGin()
+	for _, route := range routes {
+		r.POST(route.path+":order", append(s.middleware(candidate, route), func(c *gin.Context) {
+			s.runs.Add(1)
+			c.String(http.StatusCreated, "paid")
+		})...)
+	}
+	s.server = httptest.NewServer(r)
+	return s
+}
+
+func (s *service) middleware(candidate string, route route) (chain []gin.HandlerFunc) {
+	switch candidate {
+	case unlocked:
+		return nil
+	case roundTripName:
+		return append(chain, func(c *gin.Context) { check(s.rdb.Ping(c.Request.Context()).Err()) })
+	case redislockName:
+		return append(chain, redislockMiddleware(redislock.New(s.rdb)))
+	}
+
+	opts := []ginlock.Option{ginlock.WithLocker(s.locks)}
+	if route.replay {
+		chain = append(chain, ginlock.By(ginlock.Header("Idempotency-Key"), opts[0], ginlock.WithReplay(time.Minute)))
+	}
+	if route.cooldown {
+		opts = append(opts, ginlock.WithCooldown(time.Minute))
+	}
+	return append(chain, ginlock.ByParam("order", opts...))
+}
+
+// redislockMiddleware is the middleware that a service would write with redislock.
+func redislockMiddleware(client *redislock.Client) gin.HandlerFunc {
+	return func(c *gin.Context) {
+		ctx := c.Request.Context()
+		lock, err := client.Obtain(ctx, "order:"+c.Param("order"), lockTTL, nil)
+		if errors.Is(err, redislock.ErrNotObtained) {
+			c.AbortWithStatus(http.StatusConflict)
+			return
+		}
+		check(err)
+
+		defer func() { check(lock.Release(context.WithoutCancel(ctx))) }()
+		c.Next()
+	}
+}
+
+// post sends a request for an order, which is also its idempotency key, and returns the status.
+func (s *service) post(route route, order string) int {
+	request, err := http.NewRequest(http.MethodPost, s.server.URL+route.path+order, http.NoBody)
+	check(err)
+	request.Header.Set("Idempotency-Key", order)
+
+	response, err := s.server.Client().Do(request)
+	check(err)
+	defer response.Body.Close()
+	_, err = io.Copy(io.Discard, response.Body)
+	check(err)
+	return response.StatusCode
+}
+
+func (s *service) close() {
+	s.server.Close()
+	check(s.locks.Close(context.Background()))
+	check(s.rdb.Close())
+}
