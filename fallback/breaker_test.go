@@ -14,6 +14,7 @@ import (
 	"github.com/sony/gobreaker/v2"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
 )
 
@@ -85,6 +86,54 @@ func TestBreaker_OpensForLoneWaiter(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The dial times are those of go-redis' defaults, in several versions and kinds of client.
+func TestBreaker_OpensInTimeDespiteSlowDials(t *testing.T) {
+	for _, millis := range []time.Duration{400, 500, 800, 1250, 1700} {
+		onFakeClock(t, func(t *testing.T) {
+			s := redialingStore{newStore(), millis * time.Millisecond}
+			s.set("", down)
+			start := time.Now()
+			lease := acquire(t, newEngine(t, fallback.Wrap(s)), "k")
+			if took := time.Since(start); took > driver.TripLimit || !lease.Degraded() {
+				t.Errorf("dials of %v: degraded is %v after %v", s.dialTime, lease.Degraded(), took)
+			}
+			release(t, lease)
+		})
+	}
+}
+
+func TestBreaker_SlowDialsDoNotOpenItEarly(t *testing.T) {
+	t.Run("a short restart", func(t *testing.T) {
+		onFakeClock(t, func(t *testing.T) {
+			s := redialingStore{newStore(), 800 * time.Millisecond}
+			s.set("", down)
+			time.AfterFunc(s.dialTime, func() { s.set("", none) })
+			lease := acquire(t, newEngine(t, fallback.Wrap(s)), "k")
+			if lease.Degraded() {
+				t.Error("degraded")
+			}
+			release(t, lease)
+		})
+	})
+
+	t.Run("a higher threshold", func(t *testing.T) {
+		onFakeClock(t, func(t *testing.T) {
+			s := redialingStore{newStore(), 1250 * time.Millisecond}
+			s.set("", down)
+			locks := newEngine(t, fallback.Wrap(s, fallback.WithBreaker(gobreaker.Settings{})))
+			var wg sync.WaitGroup
+			for i := range 10 {
+				wg.Go(func() {
+					if _, err := locks.Acquire(t.Context(), fmt.Sprint(i)); !errors.Is(err, core.ErrUnavailable) {
+						t.Errorf("got %v, want ErrUnavailable", err)
+					}
+				})
+			}
+			wg.Wait()
+		})
+	})
 }
 
 // The process does nothing but renew. docs/fallback.md names the TTL that this needs.

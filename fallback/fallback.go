@@ -134,10 +134,6 @@ const (
 	retryDelay = 50 * time.Millisecond
 	// retryWindow is how long such attempts are started. The last one may take as long again.
 	retryWindow = driver.TripLimit / 2
-	// minDialAttempts is how many attempts are made, even after retryWindow, if the server refuses
-	// connections. A client that dials five times takes up to a second for each, and a lone caller
-	// would otherwise give up just before the default breaker opens.
-	minDialAttempts = defaultFailures
 )
 
 var errResyncTimeout = driver.Inconclusive(fmt.Errorf("%w: the backend is recovering and has not received this key's leases yet", driver.ErrUnsent))
@@ -148,7 +144,7 @@ var errResyncTimeout = driver.Inconclusive(fmt.Errorf("%w: the backend is recove
 func (b *Backend) route(ctx context.Context, h driver.Hold, remote, localLocked operation) (driver.Grant, error) {
 	var uncertain error // from an earlier attempt that the server may have executed, or still may
 	start := time.Now()
-	for attempt := 1; ; attempt++ {
+	for {
 		n := b.lockSyncedNode(h.Key, driver.TripLimit)
 		if n == nil {
 			return driver.Grant{}, cmp.Or(uncertain, errResyncTimeout)
@@ -170,13 +166,17 @@ func (b *Backend) route(ctx context.Context, h driver.Hold, remote, localLocked 
 			uncertain = err
 		}
 
-		mayRetry := time.Since(start) <= retryWindow || (attempt < minDialAttempts && isRefusedDial(err))
+		isLastAttempt := time.Since(start) > retryWindow
+		if isLastAttempt && driver.IsOutage(err) && isRefusedDial(err) {
+			n.recordLongRefusal(start, err)
+		}
+
 		switch {
 		case !driver.IsOutage(err):
 			return grant, cmp.Or(uncertain, err)
 		case n.servesLocally():
 			// The next round is served locally.
-		case !mayRetry:
+		case isLastAttempt:
 			return grant, cmp.Or(uncertain, err)
 		default:
 			time.Sleep(retryDelay)

@@ -85,6 +85,29 @@ func (n *node) recordFailure(sent time.Time, h driver.Hold, err error) error {
 	return err
 }
 
+// recordLongRefusal counts err, a refused connection that ends a call which began at start, until
+// the node has defaultFailures failures in a row. A client that dials five times takes up to 1.7 s
+// for each failure, so retryWindow has no room for that many attempts. It runs user code, so b.mu
+// must not be held.
+func (n *node) recordLongRefusal(start time.Time, err error) {
+	b := n.backend
+	for range defaultFailures {
+		b.mu.Lock()
+		isStillFailing := n.lastFailure != nil && !n.isOutdatedLocked(start)
+		if !isStillFailing || n.counts.ConsecutiveFailures >= defaultFailures {
+			b.mu.Unlock()
+			return
+		}
+		n.reportLocked(err)
+		counts := n.counts
+		b.mu.Unlock()
+
+		if b.readyToTrip(counts) {
+			n.openBreaker(start, err)
+		}
+	}
+}
+
 // openBreaker opens the breaker because of err, unless a sample since then was a success or the
 // breaker has changed its state.
 func (n *node) openBreaker(sent time.Time, err error) {

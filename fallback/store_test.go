@@ -2,9 +2,12 @@ package fallback_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
@@ -246,6 +249,21 @@ type slowReleaseStore struct {
 func (s slowReleaseStore) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
 	time.Sleep(s.delay)
 	return s.store.Release(ctx, h, after)
+}
+
+// redialingStore is a store whose client dials for some time before it reports that the server is down.
+type redialingStore struct {
+	*store
+	dialTime time.Duration
+}
+
+func (s redialingStore) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, err := s.store.Acquire(ctx, h)
+	if errors.Is(err, driver.ErrUnsent) {
+		time.Sleep(s.dialTime)
+		err = fmt.Errorf("%w: %w", err, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
+	}
+	return grant, err
 }
 
 // noWakeUpStore is a store whose subscriptions never start, like those of a hung server.
