@@ -181,6 +181,10 @@ func TestAsyncRelease_StillAwaited(t *testing.T) {
 			_, err := core.Once(t.Context(), locks, "k", time.Hour, func(context.Context) (int, error) { return 1, nil })
 			return err
 		},
+		"Transfer": func(t *testing.T, locks *core.Locks) error {
+			_, err := acquire(t, locks, "k").Transfer(t.Context(), time.Minute)
+			return err
+		},
 		"replicas": func(t *testing.T, locks *core.Locks) error {
 			return acquire(t, locks, "k", core.WithReplicas(1, time.Second)).Release(t.Context())
 		},
@@ -206,6 +210,30 @@ func TestAsyncRelease_StillAwaited(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Only the reply to the release of the parked hold says which worker has won.
+func TestAsyncRelease_TokenWorksOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		backend := withSlowRelease(core.Local())
+		token := transfer(t, acquire(t, newLocks(t, backend, core.WithAsyncRelease()), "k"))
+
+		var resumed atomic.Int32
+		var wg sync.WaitGroup
+		for range 3 {
+			worker := newLocks(t, backend, core.WithAsyncRelease())
+			wg.Go(func() {
+				if lease, err := worker.Resume(t.Context(), token); err == nil {
+					resumed.Add(1)
+					release(t, lease)
+				}
+			})
+		}
+		wg.Wait()
+		if n := resumed.Load(); n != 1 {
+			t.Errorf("%d workers have resumed the lock", n)
+		}
+	})
 }
 
 func TestAsyncRelease_LossReachesTheLogAndTheTracer(t *testing.T) {
