@@ -89,6 +89,30 @@ func runSideBySide(t *testing.T, oldBinary, newBinary string) {
 		}
 	})
 
+	// The other process learns of the quarantine only from the marker that the first has written.
+	for name, binaries := range map[string][]string{"old": {oldBinary, newBinary}, "new": {newBinary, oldBinary}} {
+		t.Run("redlock restart found by the "+name+" process", func(t *testing.T) {
+			t.Parallel()
+
+			d := startDeployment(t, "redlock")
+			first := startPeer(t, newBinary, "first", d.backend, d.addrs)
+			first.release(t, first.acquire(t, "first start", "exclusive"))
+			d.servers[0].Restart()
+			d.servers[1].Restart()
+
+			for _, binary := range binaries {
+				p := startPeer(t, binary, "peer", d.backend, d.addrs)
+				testwait.Until(t, "the nodes are quarantined", func() bool {
+					outcome := p.send("acquire", request{Key: "k"}).Outcome
+					if outcome == "ok" {
+						t.Fatal("a lock was granted just after a majority had restarted")
+					}
+					return strings.HasSuffix(outcome, "s more") // as a QuarantineError does in every release
+				})
+			}
+		})
+	}
+
 	for _, backend := range []string{"redis", "cluster", "redlock", "timestamp"} {
 		t.Run(backend, func(t *testing.T) {
 			t.Parallel()
