@@ -91,20 +91,20 @@ func (n *node) recordFailure(sent time.Time, h driver.Hold, err error) error {
 // must not be held.
 func (n *node) recordLongRefusal(start time.Time, err error) {
 	b := n.backend
-	for range defaultFailures {
-		b.mu.Lock()
-		isStillFailing := n.lastFailure != nil && !n.isOutdatedLocked(start)
-		if !isStillFailing || n.counts.ConsecutiveFailures >= defaultFailures {
-			b.mu.Unlock()
-			return
-		}
-		n.reportLocked(err)
-		counts := n.counts
+	b.mu.Lock()
+	if n.lastFailure == nil || n.isOutdatedLocked(start) {
 		b.mu.Unlock()
+		return
+	}
+	for failures := n.counts.ConsecutiveFailures; failures < defaultFailures; failures++ {
+		n.reportLocked(err)
+	}
+	counts := n.counts
+	b.mu.Unlock()
 
-		if b.readyToTrip(counts) {
-			n.openBreaker(start, err)
-		}
+	// Every caller decides, so that none gives up while another is about to open the breaker.
+	if b.readyToTrip(counts) {
+		n.openBreaker(start, err)
 	}
 }
 
