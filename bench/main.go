@@ -20,6 +20,7 @@ type scenario struct {
 	timeout time.Duration // for each round
 	pinned  bool          // the client and the server share one CPU
 	optIn   bool          // it runs only if -only names it
+	offPage bool          // its tables are only in table.txt
 }
 
 var scenarios = []scenario{
@@ -27,17 +28,17 @@ var scenarios = []scenario{
 	{name: "free", run: freeKeys, timeout: time.Minute},
 	{name: "distant", run: distantRedis, timeout: time.Minute},
 	{name: "contended", run: contendedKey, timeout: 2 * time.Minute},
-	{name: "handoff", run: handOff, timeout: time.Minute},
+	{name: "handoff", run: handOff, timeout: time.Minute, offPage: true},
 	{name: "redlock", run: redLock, timeout: time.Minute},
 	{name: "middleware", run: middleware, timeout: time.Minute, pinned: true},
-	{name: "duplicates", run: duplicates, timeout: time.Minute},
+	{name: "duplicates", run: duplicates, timeout: time.Minute, offPage: true},
 	{name: "sqllock", run: sqlCost, timeout: time.Minute},
-	{name: "leases", run: heldLeases, timeout: time.Minute},
-	{name: "waiters", run: idleWaiters, timeout: time.Minute},
-	{name: "bodies", run: waitingBodies, timeout: time.Minute},
-	{name: "scaling", run: scaling, timeout: 2 * time.Minute},
+	{name: "leases", run: heldLeases, timeout: time.Minute, offPage: true},
+	{name: "waiters", run: idleWaiters, timeout: time.Minute, offPage: true},
+	{name: "bodies", run: waitingBodies, timeout: time.Minute, offPage: true},
+	{name: "scaling", run: scaling, timeout: 2 * time.Minute, offPage: true},
 	{name: "shards", run: shards, timeout: time.Minute},
-	{name: "soak", run: soak, timeout: 7 * time.Minute, optIn: true},
+	{name: "soak", run: soak, timeout: 7 * time.Minute, optIn: true, offPage: true},
 }
 
 // options are the flags that a scenario's process gets too.

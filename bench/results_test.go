@@ -40,7 +40,14 @@ func TestPage_MatchesTheResults(t *testing.T) {
 	for _, s := range append(selected, scenario{name: "machine"}) {
 		_, shown, _, _ := cutSection(page, s.name)
 		_, measured, _, _ := cutSection(table, s.name)
-		if shown == "" || !strings.HasPrefix(measured, shown) {
+		switch {
+		case measured == "":
+			t.Errorf("table.txt has no section %q", s.name)
+		case s.offPage:
+			if shown != "" || !strings.Contains(page, "| `"+s.name+"` |") {
+				t.Errorf("the page must list %q among the other scenarios, without its tables", s.name)
+			}
+		case shown == "" || !strings.HasPrefix(measured, shown):
 			t.Errorf("the page's section %q is missing or differs from table.txt", s.name)
 		}
 	}

@@ -42,7 +42,11 @@ var scaledOperations = []struct {
 	{"`ForceRelease` of one of n keys", (*crowd).forceReleaseEach},
 }
 
-// scaling compares the cost of one operation among 1,000 and among 10,000 of its kind.
+// scaling compares the cost of one operation among 1,000 and among 10,000 of its kind, all in one
+// process. A reader or a permit is one acquire and one release, and a waiter's figure includes
+// queueing. Fair waiters also pay for refreshing their places in Redis. A process has at most 1,024
+// of those, so the queue of 1,000 shrinks from the start, and that of 10,000 stays full almost to
+// the end.
 func scaling(b *bench) {
 	const few, many = "1,000", "10,000"
 	sizes := map[string]int{few: 1000, many: 10_000}

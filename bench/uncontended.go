@@ -11,7 +11,7 @@ func freeKeys(b *bench) {
 	addr, counted := b.startRedis()
 	columns := append(slices.Clone(libraries), bareName)
 
-	var timeRows, cpuRows, countRows [][]string
+	var timeRows [][]string
 	for _, goroutines := range []int{1, 2, 8, 128} {
 		// The extra candidates appear in table.txt only.
 		candidates := slices.Clone(columns)
@@ -27,17 +27,9 @@ func freeKeys(b *bench) {
 			load{goroutines: goroutines, duration: 250 * time.Millisecond, servers: counted})
 
 		timeRows = append(timeRows, r.rowWithRatios(title, columns, sample.micros))
-		cpuRows = append(cpuRows, r.rowWithRatios(title, columns, sample.clientCPU))
-		if goroutines == 1 || goroutines == 128 {
-			countRows = append(countRows,
-				r.row("Redis commands, "+title, columns, sample.commands),
-				r.row("allocations, "+title, columns, sample.allocs))
-		}
 	}
 
 	b.table(append(cells("Wall time per lock, µs"), columns...), timeRows...)
-	b.table(append(cells("Client CPU per lock, µs"), columns...), cpuRows...)
-	b.table(append(cells("Per lock"), columns...), countRows...)
 }
 
 func goroutineCount(n int) string {

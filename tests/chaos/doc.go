@@ -9,4 +9,9 @@
 //
 // scenarios_test.go lists the faults and what each must guarantee. The seed fixes the random
 // choices, but not the operating system's timing.
+//
+// In the printed table, Overlaps counts leases that were granted while another had not ended by its
+// holder's clock. Late counts holders that were still working when the next one had the key; a
+// fencing database rejects their writes. A check that fails while the host's own clock is being set
+// is printed but not counted.
 package chaos
