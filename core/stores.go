@@ -19,10 +19,10 @@ func Local() Backend { return memory.New() }
 // be wrapped in a type of your own. Its retry and timeout settings do not apply to locks, except
 // where go-redis asks a sentinel or looks up a Cluster's slots.
 //
-// Hooks that rewrite keys apply to every command, and must not depend on the context. Hooks that
-// only observe, such as redisotel's, see the commands from go-redis 9.24. With older versions they
-// need ContextTimeoutEnabled: true, MaxRetries: -1, and no ReadTimeout or WriteTimeout below 2 s.
-// See docs/redis.md.
+// Hooks that only observe, such as redisotel's, see the commands from go-redis 9.24. With older
+// versions they need ContextTimeoutEnabled: true, MaxRetries: -1, and no ReadTimeout or WriteTimeout
+// below 2 s. Hooks that rewrite keys apply to every command and must not depend on the context.
+// Support for them is deprecated: use [WithPrefix]. See docs/redis.md.
 //
 // [New] returns [ErrInvalidOption] for a nil client, and for a Ring or a MultiDBClient, which move
 // keys to another server and so allow two holders. It cannot recognize a Sentinel client that

@@ -21,7 +21,7 @@ func applyDocumentedACL(t testing.TB, server *redistest.Server, n int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lines := regexp.MustCompile(`(?m)^ACL SETUSER locks .*$`).FindAllString(strings.ReplaceAll(string(page), "shop:", "drivertest:"), -1)
+	lines := regexp.MustCompile(`(?m)^ACL SETUSER locks .*$`).FindAllString(strings.ReplaceAll(string(page), "shop:lock:", "drivertest:"), -1)
 	if len(lines) <= n {
 		t.Fatalf("docs/redis.md has only %d ACL lines", len(lines))
 	}

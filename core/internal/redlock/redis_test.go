@@ -357,7 +357,7 @@ func TestRedis_DocumentedACL(t *testing.T) {
 	_ = r.Check()
 	acquire := func() error {
 		h := hold("k")
-		h.Key.Prefix = "shop:"
+		h.Key.Prefix = "shop:lock:"
 		_, err := r.Acquire(t.Context(), h)
 		_, _ = r.Release(t.Context(), h, driver.After{})
 		return err
