@@ -108,7 +108,7 @@ func TestHistogram_Quantiles(t *testing.T) {
 }
 
 func TestSelectScenarios_UnknownName(t *testing.T) {
-	if _, err := selectScenarios("free,one"); err == nil || !strings.Contains(err.Error(), `"one": must be one of free,`) {
+	if _, err := selectScenarios("free,one"); err == nil || !strings.Contains(err.Error(), `"one": must be one of request, free,`) {
 		t.Errorf("got error %v", err)
 	}
 }
