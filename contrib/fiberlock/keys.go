@@ -3,7 +3,6 @@ package fiberlock
 import (
 	"net/http"
 	"strconv"
-	"strings"
 
 	"github.com/gofiber/fiber/v3"
 
@@ -58,8 +57,7 @@ func Form(name string) KeyFunc {
 // handler can still read the whole body. See [WithMaxBody].
 func JSON(path string) KeyFunc {
 	read := uncompressed(web.JSON(path), anyType)
-	lastName := path[strings.LastIndexByte(path, '.')+1:]
-	return web.Keyed(path, field("JSON field "+strconv.Quote(path), read, path, lastName))
+	return web.Keyed(path, field("JSON field "+strconv.Quote(path), read, path))
 }
 
 // BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.

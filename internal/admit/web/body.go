@@ -16,9 +16,13 @@ import (
 // defaultMaxBody is the default size limit of a buffered body.
 const defaultMaxBody = 1 << 20
 
-// BodyHash returns the SHA-256 of the body.
+// BodyHash returns the SHA-256 of the body. If an outer middleware has consumed the body by parsing
+// it as a form, the form stands for it.
 func BodyHash(r *http.Request) (string, error) {
 	body, err := Body(r)
+	if errors.Is(err, errBodyConsumed) && isFormParsed(r) {
+		body, err = encodeParsedForm(r)
+	}
 	if err != nil {
 		return "", err
 	}
@@ -28,6 +32,21 @@ func BodyHash(r *http.Request) (string, error) {
 
 	sum := sha256.Sum256(body)
 	return hex.EncodeToString(sum[:]), nil
+}
+
+// encodeParsedForm returns the fields of a parsed form in sorted order, and a hash of its files.
+func encodeParsedForm(r *http.Request) ([]byte, error) {
+	files, err := hashFiles(r.MultipartForm)
+	switch {
+	case err != nil:
+		return nil, &admit.KeyError{Reason: admit.Misuse, Text: "an uploaded file cannot be read for the key", Cause: err}
+	case len(files) > 0:
+		return []byte(r.PostForm.Encode() + "\n" + admit.Fingerprint(files...)), nil
+	case len(r.PostForm) == 0:
+		return nil, errBodyConsumed // It was gone before the form was parsed.
+	default:
+		return []byte(r.PostForm.Encode()), nil
+	}
 }
 
 // Body buffers and returns the whole body. The caller must not modify it. Afterwards r.Body reads
@@ -176,6 +195,9 @@ func (scope *bodyScope) readAll(source io.Reader, announced int64) (data []byte,
 	for {
 		if len(data) == cap(data) {
 			size := nextBufferSize(int64(len(data)), announced, scope.limit)
+			if cap(data) <= largeBody && size > largeBody {
+				defer awaitReadTurn()() // only once, because the buffer is large from now on
+			}
 			data = append(make([]byte, 0, size), data...)
 		}
 

@@ -29,9 +29,9 @@ type formValues struct {
 
 func (v *formValues) add(isExact bool, value string) {
 	if isExact {
-		v.exact = append(v.exact, value)
+		v.exact = AppendValue(v.exact, value)
 	} else {
-		v.similar = append(v.similar, value)
+		v.similar = AppendValue(v.similar, value)
 	}
 }
 
@@ -108,11 +108,12 @@ func (f field) scanURLEncoded(text string) (form formValues) {
 		}
 
 		value, err := url.QueryUnescape(escapedValue)
-		if err != nil || strings.Contains(pair, ";") {
+		switch {
+		case err == nil && !strings.Contains(pair, ";"):
+			form.add(name == f.name, value)
+		case form.err == nil:
 			form.err = admit.Invalid(f.what+` contains a "%" or ";" that is not percent-encoded`, err)
-			continue
 		}
-		form.add(name == f.name, value)
 	}
 	return form
 }

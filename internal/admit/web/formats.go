@@ -3,6 +3,7 @@ package web
 import (
 	"bytes"
 	"encoding/xml"
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -111,6 +112,10 @@ func (f field) inXML(body []byte) ([]string, error) {
 	var text []byte // of the current child, if it is named like f
 	depth, isInField := 0, false
 	for {
+		if exceedsAttributeLimit(body[decoder.InputOffset():]) {
+			return nil, tooMany(fmt.Sprintf("an XML element has more than %d attributes", maxFields))
+		}
+
 		token, err := decoder.RawToken()
 		if err != nil {
 			return values, nil //nolint:nilerr // See the doc comment.
@@ -120,9 +125,9 @@ func (f field) inXML(body []byte) ([]string, error) {
 		case xml.StartElement:
 			switch depth++; {
 			case depth == 1:
-				values = append(values, f.inAttributes(token)...)
+				values = f.appendAttributes(values, token)
 			case depth == 2:
-				isInField, text = strings.EqualFold(token.Name.Local, f.name), nil
+				isInField, text = strings.EqualFold(token.Name.Local, f.name), text[:0]
 			case depth > maxDepth:
 				return nil, nestedTooDeeply("XML", nil)
 			}
@@ -132,17 +137,34 @@ func (f field) inXML(body []byte) ([]string, error) {
 			}
 		case xml.EndElement:
 			if depth == 2 && len(bytes.TrimSpace(text)) > 0 {
-				values = append(values, string(text))
+				values = AppendValue(values, string(text))
 			}
 			depth--
 		}
 	}
 }
 
-func (f field) inAttributes(element xml.StartElement) (values []string) {
+// exceedsAttributeLimit reports whether text begins with a start tag that has more attributes than a
+// form may have fields. encoding/xml would keep them all, in 50 times the size of the tag.
+func exceedsAttributeLimit(text []byte) bool {
+	if len(text) < 2 || text[0] != '<' || text[1] == '!' || text[1] == '?' {
+		return false
+	}
+
+	for range maxFields + 1 {
+		i := bytes.IndexAny(text, `>"'`)
+		if i < 0 || text[i] == '>' {
+			return false
+		}
+		_, text, _ = bytes.Cut(text[i+1:], text[i:i+1]) // skips the quoted value
+	}
+	return true
+}
+
+func (f field) appendAttributes(values []string, element xml.StartElement) []string {
 	for _, attribute := range element.Attr {
 		if strings.EqualFold(attribute.Name.Local, f.name) {
-			values = append(values, attribute.Value)
+			values = AppendValue(values, attribute.Value)
 		}
 	}
 	return values

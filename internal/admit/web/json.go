@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"errors"
 	"math"
 	"net/http"
 	"slices"
@@ -35,15 +36,28 @@ func JSON(path string) Value[*http.Request] {
 			return "", err
 		}
 
-		others := f.inQuery(r)
+		// Bind then takes the value from the body. A query parameter that is named like the end of the
+		// path, such as "id", means something else.
+		isBoundFromBody := formatOf(r) == formatJSON && r.Method != http.MethodGet && len(values) > 0 && values[0] != ""
+		if len(names) > 1 && isBoundFromBody {
+			return f.resolve(values, nil)
+		}
+
+		inQuery := f.inQuery(r)
+		others := inQuery
 		if formatOf(r) != formatJSON {
 			inBody, err := f.inBody(r)
 			if err != nil {
 				return "", err
 			}
-			others = append(others, inBody...)
+			others = slices.Concat(inQuery, inBody)
 		}
-		return f.resolve(values, others)
+
+		value, err := f.resolve(values, others)
+		if keyErr := (*admit.KeyError)(nil); errors.As(err, &keyErr) && len(keyErr.Values) > 0 && len(inQuery) > 0 {
+			keyErr.Text += "; the query parameter " + quoted(f.name) + " counts as one of them"
+		}
+		return value, err
 	}
 }
 
@@ -55,8 +69,14 @@ func jsonValues(body []byte, path []string, what string) ([]string, error) {
 		return nil, err
 	}
 
+	var found jsonSpellings
+	findInJSON(valid, path, found.add)
+	if found.isIncomplete {
+		return nil, admit.Repeated(what)
+	}
+
 	var values []string
-	for _, raw := range findInJSON(valid, path) {
+	for _, raw := range found.encoded {
 		value, err := jsonScalar(raw, what)
 		if err != nil {
 			return nil, err
@@ -67,12 +87,26 @@ func jsonValues(body []byte, path []string, what string) ([]string, error) {
 	return values, nil
 }
 
-// findInJSON returns the encoded values at path in all top-level values of valid.
-func findInJSON(valid []byte, path []string) (found [][]byte) {
+// findInJSON calls found with the encoded values at path in all top-level values of valid.
+func findInJSON(valid []byte, path []string, found func(encoded []byte)) {
 	for s := (jsonScanner{valid}); s.peek() != 0; {
-		s.find(path, func(value []byte) { found = append(found, value) })
+		s.find(path, found)
 	}
-	return found
+}
+
+// jsonSpellings are the different encoded values of a name, in the order of their last occurrence.
+// They are compared before they are decoded, because the five bytes of 1e308 make 309.
+type jsonSpellings struct {
+	encoded      [][]byte
+	isIncomplete bool // there were more than maxSpellings
+}
+
+func (s *jsonSpellings) add(encoded []byte) {
+	if s.isIncomplete {
+		return
+	}
+	others := slices.DeleteFunc(s.encoded, func(other []byte) bool { return bytes.Equal(other, encoded) })
+	s.encoded, s.isIncomplete = append(others, encoded), len(others) == maxSpellings
 }
 
 // inJSON returns the values that Bind could take for f from a JSON body.
@@ -84,24 +118,31 @@ func (f field) inJSON(body []byte) ([]string, error) {
 		return nil, err // A more lenient decoder might read a value from it.
 	}
 
-	var values []string
-	for _, raw := range findInJSON(valid, []string{f.name}) {
+	var found jsonSpellings
+	findInJSON(valid, []string{f.name}, func(raw []byte) {
 		elements := jsonScanner{raw}
 		if raw[0] == '[' { // It can fill a slice, as a repeated query parameter does.
 			elements.rest = raw[1 : len(raw)-1]
 		}
 
 		for elements.peek() != 0 {
-			element := elements.value()
-			if element[0] == '{' || element[0] == '[' {
-				continue // It cannot fill the same variable as a query parameter.
+			// An object or array cannot fill the same variable as a query parameter.
+			if element := elements.value(); element[0] != '{' && element[0] != '[' {
+				found.add(element)
 			}
-			value, err := jsonScalar(element, f.what)
-			if err != nil {
-				value = string(element) // Such as true, which ?name=true agrees with.
-			}
-			values = append(values, value)
 		}
+	})
+	if found.isIncomplete {
+		return nil, admit.Repeated(f.what)
+	}
+
+	var values []string
+	for _, raw := range found.encoded {
+		value, err := jsonScalar(raw, f.what)
+		if err != nil {
+			value = string(raw) // Such as true, which ?name=true agrees with.
+		}
+		values = append(values, value)
 	}
 	return values, nil
 }
