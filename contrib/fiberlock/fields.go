@@ -1,6 +1,7 @@
 package fiberlock
 
 import (
+	"bytes"
 	"net/http"
 	"slices"
 	"strconv"
@@ -19,27 +20,27 @@ import (
 // compared with everything that fiber could read in its place.
 
 // field returns a function that reads a value by read. It rejects a request in which fiber finds
-// another value under one of names.
-func field(what string, read web.Value[*http.Request], names ...string) web.Value[fiber.Ctx] {
+// another value under name.
+func field(what string, read web.Value[*http.Request], name string) web.Value[fiber.Ctx] {
 	return func(c fiber.Ctx) (string, error) {
 		r := requestOf(c)
 		value, err := r.readBody(read)
 		if admit.IsAbsent(err) {
-			return "", admit.MissingHere(what, r.valuesOf(names))
+			return "", admit.MissingHere(what, r.valuesOf(name))
 		}
 		if err != nil {
 			return "", err
 		}
-		return admit.Only(what, append([]string{value}, r.valuesOf(names)...)...)
+		return admit.Only(what, append([]string{value}, r.valuesOf(name)...)...)
 	}
 }
 
-// valuesOf returns the values that the query and a form body give to any of names.
-func (r *request) valuesOf(names []string) (values []string) {
+// valuesOf returns the values that the query and a form body give to name.
+func (r *request) valuesOf(name string) (values []string) {
+	name = withoutBrackets(name)
 	add := func(key, value string) {
-		key = withoutBrackets(key)
-		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(key, withoutBrackets(name)) }) {
-			values = append(values, strings.Clone(value))
+		if strings.EqualFold(withoutBrackets(key), name) {
+			values = web.AppendValue(values, strings.Clone(value))
 		}
 	}
 
@@ -57,11 +58,12 @@ func (r *request) valuesOf(names []string) (values []string) {
 			}
 		}
 	case r.Header.Get(fiber.HeaderContentType) == fiber.MIMEApplicationForm:
-		// Not PostArgs, which would remember an empty form if the type is not yet in lower case.
-		args := fasthttp.AcquireArgs()
-		defer fasthttp.ReleaseArgs(args)
-		args.ParseBytes(r.c.Request().Body())
-		for key, value := range args.All() {
+		// Not PostArgs, which would remember an empty form if the type is not yet in lower case, and
+		// whose list can take 100 times the size of the body.
+		var key, value []byte
+		for pair := range bytes.SplitSeq(r.c.Request().Body(), []byte("&")) {
+			escapedKey, escapedValue, _ := bytes.Cut(pair, []byte("="))
+			key, value = fasthttp.AppendUnquotedArg(key[:0], escapedKey), fasthttp.AppendUnquotedArg(value[:0], escapedValue)
 			add(utils.UnsafeString(key), utils.UnsafeString(value))
 		}
 	}

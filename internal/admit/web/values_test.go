@@ -55,7 +55,7 @@ func TestKeys_AllocateAFewTimesTheBody(t *testing.T) {
 		if c.contentType == multipartType || c.contentType == xmlType {
 			continue
 		}
-		body := c.body(512 << 10)
+		body := c.body(max(128<<10, 10*len(c.filler)))
 
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
