@@ -105,6 +105,15 @@ func TestBudget_WhichBodiesCount(t *testing.T) {
 	}
 }
 
+// A middleware that decompresses a body often leaves ContentLength as it was.
+func TestBudget_PrefetchReadsNoMoreThanItReserves(t *testing.T) {
+	r, body := uploadRequest(1 << 20)
+	r.ContentLength = 1000
+	if _, err := read(t, Defaults(), r, constantKey); err != nil || body.n > smallBody+1 {
+		t.Errorf("%d bytes were prefetched outside the budget; %v", body.n, err)
+	}
+}
+
 func TestBudget_HeldWhenAKeyFunctionReads(t *testing.T) {
 	setBudget(t, DefaultBodyBudget)
 	r, _ := uploadRequest(1 << 20)

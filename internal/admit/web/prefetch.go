@@ -28,6 +28,9 @@ func (scope *bodyScope) prefetch(r *http.Request, res *reservation) error {
 		return nil
 	}
 
+	// A middleware may decompress the body to more than was reserved. The rest then stays unread.
+	scope.limit = min(scope.limit, max(r.ContentLength, smallBody))
+
 	var keyErr *admit.KeyError
 	if err := scope.buffer(r); errors.As(err, &keyErr) && keyErr.Reason == admit.BodyTimeout {
 		return err
