@@ -51,9 +51,15 @@ func buildProgram(t *testing.T, b block) string {
 	return build(t, name, map[string]string{"main.go": programRewrites.Replace(b.text), "prelude.go": programPrelude})
 }
 
-// build compiles files and returns the executable. An overlay places them in this module, so they use
-// its requirements without being written there.
+// build compiles files and returns the executable.
 func build(t *testing.T, name string, files map[string]string) string {
+	t.Helper()
+	return buildPackage(t, "./tests/docs/"+name, "-overlay", writeOverlay(t, name, files))
+}
+
+// writeOverlay returns an overlay file that places files in a folder below this package, so that they
+// use this module's requirements without being written there.
+func writeOverlay(t *testing.T, folder string, files map[string]string) string {
 	t.Helper()
 	base, err := filepath.Abs(root)
 	if err != nil {
@@ -68,13 +74,13 @@ func build(t *testing.T, name string, files map[string]string) string {
 		return real
 	}
 	for file, text := range files {
-		overlay[filepath.Join(base, "tests", "docs", name, file)] = write(file, text)
+		overlay[filepath.Join(base, "tests", "docs", folder, file)] = write(file, text)
 	}
 	list, err := json.Marshal(map[string]any{"Replace": overlay})
 	if err != nil {
 		t.Fatal(err)
 	}
-	return buildPackage(t, "./tests/docs/"+name, "-overlay", write("overlay.json", string(list)))
+	return write("overlay.json", string(list))
 }
 
 // executables maps a package to its *executable, so that parallel tests link it only once.

@@ -27,6 +27,7 @@ var imports = map[string]string{
 	"fiberlock": module + "/contrib/fiberlock", "fiber": "github.com/gofiber/fiber/v3",
 	"connectlock": module + "/contrib/connectlock", "connect": "connectrpc.com/connect",
 	"gocron": "github.com/go-co-op/gocron/v2", "gocronlock": module + "/contrib/gocronlock",
+	"cron": "github.com/robfig/cron/v3", "miniredis": "github.com/alicebob/miniredis/v2",
 }
 
 const module = "github.com/latchkit/latchkit"
@@ -64,15 +65,27 @@ var frameworks = []struct{ name, code string }{
 	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar admin func(http.Handler) http.Handler\n"},
 }
 
+// pagePreludes declare what the fragments of a page use from its other blocks, or from another page.
+var pagePreludes = map[string]string{
+	"docs/testing.md": `
+var (
+	newRouter   func(core.Locker) http.Handler
+	postPayment func(http.Handler) *httptest.ResponseRecorder
+	payOnce     func(ctx context.Context, order string) (int64, error)
+)
+`,
+}
+
 // program turns a block into a package that compiles if the block is correct. A fragment is either
 // declarations or the body of a function.
 func program(b block) (string, error) {
-	at := fmt.Sprintf("//line %s:%d\n", b.page, b.line)
+	at := b.lineDirective()
 	if strings.HasPrefix(b.text, "package ") {
 		return at + b.text, nil
 	}
+	prelude := fragmentPrelude + pagePreludes[b.page] + frameworkPrelude(b.text)
 	if body := at + b.text; isValidGo("package p\n" + body) {
-		return addHeader(fragmentPrelude + frameworkPrelude(b.text) + body)
+		return addHeader("p", prelude+body)
 	}
 	body := "func fragment() error {\n" + at + b.text
 	file, err := parser.ParseFile(token.NewFileSet(), b.page, "package p\n"+body+"\n}", 0)
@@ -83,8 +96,11 @@ func program(b block) (string, error) {
 	for _, name := range declaredVariables(fragment.Body) {
 		body += "\n_ = " + name
 	}
-	return addHeader(fragmentPrelude + frameworkPrelude(b.text) + body + "\nreturn nil\n}")
+	return addHeader("p", prelude+body+"\nreturn nil\n}")
 }
+
+// lineDirective makes the compiler report positions in the block's page.
+func (b block) lineDirective() string { return fmt.Sprintf("//line %s:%d\n", b.page, b.line) }
 
 func isValidGo(text string) bool {
 	_, err := parser.ParseFile(token.NewFileSet(), "", text, 0)
@@ -105,9 +121,9 @@ func usesPackage(text, pkg string) bool {
 }
 
 // addHeader adds the package clause and the imports.
-func addHeader(text string) (string, error) {
+func addHeader(pkg, text string) (string, error) {
 	var head strings.Builder
-	head.WriteString("package p\n\nimport (\n")
+	fmt.Fprintf(&head, "package %s\n\nimport (\n", pkg)
 	for name, path := range imports {
 		if usesPackage(text, name) {
 			fmt.Fprintf(&head, "\t%s %q\n", name, path)
