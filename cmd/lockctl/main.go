@@ -1,7 +1,7 @@
 // Lockctl inspects the locks in Redis and forces their release.
 //
 //	go install github.com/latchkit/latchkit/cmd/lockctl@latest
-//	lockctl -redis localhost:6379 -prefix shop: show order:42
+//	lockctl -redis localhost:6379 -prefix shop:lock: show order:42
 package main
 
 import (
