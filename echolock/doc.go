@@ -35,7 +35,8 @@
 //
 // # The Timeout middleware
 //
-// Prefer echo's ContextTimeout to its deprecated Timeout, which recycles the context while the handler
-// is still running. Behind Timeout the lock gives the handler a copy of the context, so a late response
-// is still stored. It cannot copy a context of your own type.
+// Support for echo's Timeout is deprecated: it keeps working but gets no more fixes. Use
+// ContextTimeout instead. Timeout recycles the context while the handler is still running, so the lock
+// gives the handler a copy, and a late response is still stored. It cannot copy a context of your own
+// type.
 package echolock
