@@ -1,6 +1,6 @@
 // Package core is latchkit's lock engine: distributed locks for all processes that share a Redis.
 //
-//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"))
+//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 //	lease, err := locks.Acquire(ctx, "order:42", core.WithWait(2*time.Second))
 //	defer lease.Release(ctx)
 //	work(lease.Context(), lease.Fence())

@@ -16,7 +16,7 @@ func Example() {
 	defer rdb.Close()
 
 	ctx := context.Background()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		fmt.Println(err)
 		return

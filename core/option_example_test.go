@@ -76,8 +76,8 @@ func ExampleWithoutRenewal() {
 
 func ExampleWithPrefix() {
 	backend := core.Local() // one backend for two services
-	shop, _ := core.New(backend, core.WithPrefix("shop:"))
-	billing, _ := core.New(backend, core.WithPrefix("billing:"))
+	shop, _ := core.New(backend, core.WithPrefix("shop:lock:"))
+	billing, _ := core.New(backend, core.WithPrefix("billing:lock:"))
 	ctx := context.Background()
 	a, _ := shop.Acquire(ctx, "order:42")
 	b, err := billing.Acquire(ctx, "order:42")

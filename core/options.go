@@ -151,7 +151,8 @@ func WithLimit(n int) Option {
 }
 
 // WithPrefix sets a prefix for every key in the backend. The default is none. Pass it to [New],
-// because Inspect and ForceRelease use the engine's prefix.
+// because Inspect and ForceRelease use the engine's prefix. Choose one that no cache uses, such as
+// "shop:lock:", because deleting a lock's key frees the lock.
 //
 // The prefix must not contain "latchkit~", which marks latchkit's own keys. It may contain "{" only
 // as part of a complete {tag}; otherwise Redis Cluster would put a lock and its wait queue in

@@ -1,6 +1,6 @@
 // Package gocronlock runs the jobs of gocron v2 on one of several machines.
 //
-//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"))
+//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 //	scheduler, err := gocron.NewScheduler()
 //	job, err := scheduler.NewJob(gocron.DurationJob(5*time.Minute), gocron.NewTask(sync), gocron.WithName("sync"),
 //		gocron.WithDistributedJobLocker(gocronlock.NewLocker(locks, 5*time.Minute)))

@@ -20,7 +20,7 @@ import (
 func instance(ctx context.Context, out io.Writer, args []string) error {
 	rdb := redis.NewClient(&redis.Options{Addr: args[0], DialerRetries: 1})
 	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix+"lock:"))
 	if err != nil {
 		return err
 	}

@@ -67,7 +67,7 @@ type service struct {
 // would in its own process.
 func start(redisAddr string, lockOpts []grpclock.Option, register func(*grpc.Server)) (*service, error) {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("grpcchain:"))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("grpcchain:lock:"))
 	if err != nil {
 		rdb.Close()
 		return nil, err

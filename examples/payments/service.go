@@ -50,7 +50,7 @@ func serve(ctx context.Context, out io.Writer, cfg config, db *store, pay payFun
 
 	rdb := redis.NewClient(&redis.Options{Addr: cfg.redisAddr, DialerRetries: 1})
 	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("payments:"), core.WithTTL(lockTTL))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("payments:lock:"), core.WithTTL(lockTTL))
 	if err != nil {
 		return err
 	}

@@ -36,7 +36,7 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
 	defer rdb.Close()
 
-	prefix := "quickstart:" // avoids your own keys on a real Redis
+	prefix := "quickstart:lock:" // avoids your own keys on a real Redis
 	if *serve == "" {
 		prefix += time.Now().Format("150405.000000:") // and the cooldowns of an earlier run
 	}

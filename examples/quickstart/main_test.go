@@ -76,7 +76,7 @@ func TestRun_GracefulShutdown(t *testing.T) {
 	}()
 
 	// The cooldown key exists from the start of the payment and outlasts it, so polling cannot miss it.
-	const cooldownKey = "quickstart:POST /orders/:order/pay order:42"
+	const cooldownKey = "quickstart:lock:POST /orders/:order/pay order:42"
 	testwait.Until(t, "the payment to start", func() bool { return rdb.Exists(t.Context(), cooldownKey).Val() == 1 })
 	end()
 	if a := <-paid; a.status != http.StatusOK {

@@ -19,7 +19,7 @@ func runWorker(ctx context.Context, out io.Writer, args []string) error {
 	addr, prefix, night := args[0], args[1], args[2]
 	rdb := redis.NewClient(&redis.Options{Addr: addr, DialerRetries: 1})
 	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix), core.WithTTL(ttl))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix+"lock:"), core.WithTTL(ttl))
 	if err != nil {
 		return err
 	}

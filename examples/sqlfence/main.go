@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	prefix = "sqlfence:"
+	prefix = "sqlfence:lock:"
 	key    = "sku:lamp"
 )
 

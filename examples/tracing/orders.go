@@ -40,7 +40,7 @@ func startOrders(redisAddr string, tp trace.TracerProvider, proceed <-chan struc
 		return nil, err
 	}
 
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"), core.WithTracer(otellock.New(
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"), core.WithTracer(otellock.New(
 		otellock.WithTracerProvider(tp),
 		otellock.WithHolderLink(),
 		otellock.WithKeyAttribute(func(key string) string { return key }), // order numbers are not secret here

@@ -33,7 +33,7 @@ func run(_ context.Context, out io.Writer, redisAddr string) error {
 	defer rdb.Close()
 
 	// Each run has its own prefix, so that it does not see the events of an earlier run.
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix(time.Now().Format("webhook:150405.000000:")))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix(time.Now().Format("webhook:lock:150405.000000:")))
 	if err != nil {
 		return err
 	}

@@ -58,7 +58,7 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 func requestShipment(ctx context.Context, out io.Writer, redisAddr, prefix string) (message string, err error) {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
 	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix+"lock:"))
 	if err != nil {
 		return "", err
 	}

@@ -22,7 +22,7 @@ func runWorker(ctx context.Context, out io.Writer, args []string) error {
 	addr, prefix, message := args[0], args[1], args[2]
 	rdb := redis.NewClient(&redis.Options{Addr: addr, DialerRetries: 1})
 	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix+"lock:"))
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func paid(order string) string {
 `
 
 var programRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen",
-	`c.Param("order")`, `paid(c.Param("order"))`, `r.PathValue("order")`, `paid(r.PathValue("order"))`)
+	`c.Param("order")`, `paid(c.Param("order"))`)
 
 // buildProgram builds a block that is a program.
 func buildProgram(t *testing.T, b block) string {

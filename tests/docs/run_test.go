@@ -219,7 +219,7 @@ func newShopLocks(t *testing.T, addr string) *core.Locks {
 	t.Helper()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	t.Cleanup(func() { _ = rdb.Close() })
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:"))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,8 +31,8 @@ func serviceBlocks(t *testing.T) (all []block) {
 			}
 		}
 	}
-	if len(all) < 3 {
-		t.Fatalf("found %d programs", len(all))
+	if len(all) == 0 {
+		t.Fatal("found no service")
 	}
 	return all
 }

@@ -9,10 +9,40 @@ import (
 	"testing"
 )
 
-// The two READMEs have the same code, links and figures, paragraph by paragraph.
+// The two READMEs have the same code, links and figures, paragraph by paragraph. The translation also
+// has one section of the recipes, which must match that page.
 func TestTranslation_MatchesREADME(t *testing.T) {
 	t.Parallel()
-	english, chinese := outlineOf(t, "README.md"), outlineOf(t, "README.zh-CN.md")
+	translatedRecipe, translatedREADME := cutSection(t, readText(t, "README.zh-CN.md"), "## 用 200 返回的业务失败")
+	recipe, _ := cutSection(t, readText(t, "docs/recipes.md"), "## Failures inside a 200")
+
+	compareOutlines(t, "README.md", outlineOf(readText(t, "README.md")), outlineOf(translatedREADME))
+	compareOutlines(t, "docs/recipes.md", outlineOf(recipe), outlineOf(translatedRecipe))
+}
+
+func readText(t *testing.T, page string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, page))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// cutSection returns the text below a second-level heading, and the page without that section.
+func cutSection(t *testing.T, page, heading string) (section, rest string) {
+	t.Helper()
+	before, after, found := strings.Cut(page, "\n"+heading+"\n")
+	if !found {
+		t.Fatalf("there is no heading %q", heading)
+	}
+
+	section, _, _ = strings.Cut(after, "\n## ")
+	return section, before + after[len(section):]
+}
+
+func compareOutlines(t *testing.T, original string, english, chinese []string) {
+	t.Helper()
 	for i := range max(len(english), len(chinese)) {
 		a, b := "nothing", "nothing"
 		if i < len(english) {
@@ -22,7 +52,7 @@ func TestTranslation_MatchesREADME(t *testing.T) {
 			b = chinese[i]
 		}
 		if a != b {
-			t.Fatalf("README.md and README.zh-CN.md differ. The original has\n%s\nand the translation\n%s", a, b)
+			t.Fatalf("%s and README.zh-CN.md differ. The original has\n%s\nand the translation\n%s", original, a, b)
 		}
 	}
 }
@@ -36,12 +66,7 @@ var (
 
 // outlineOf returns the marks of each paragraph, heading and table row, in order, and each line of
 // code without its comment.
-func outlineOf(t *testing.T, page string) (outline []string) {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join(root, page))
-	if err != nil {
-		t.Fatal(err)
-	}
+func outlineOf(page string) (outline []string) {
 	var paragraph []string
 	end := func() {
 		if text := strings.Join(paragraph, "\n"); text != "" {
@@ -53,7 +78,7 @@ func outlineOf(t *testing.T, page string) (outline []string) {
 		paragraph = nil
 	}
 	code := ""
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(page) {
 		line = strings.TrimRight(line, "\n")
 		switch fence, ok := strings.CutPrefix(line, "```"); {
 		case ok && code == "":
