@@ -45,7 +45,7 @@ func Encode[T any](v T) (data []byte, decoded T, err error) {
 		return nil, zero, err
 	}
 
-	if err := checkOpaque(reflect.ValueOf(&v).Elem()); err != nil {
+	if err := checkOpaque(reflect.ValueOf(&v).Elem(), data, &decoded); err != nil {
 		return nil, zero, err
 	}
 	return data, decoded, nil

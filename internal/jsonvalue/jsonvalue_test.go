@@ -128,6 +128,8 @@ func TestEncode_RefusesValues(t *testing.T) {
 	refused(t, map[int]any{1: *big.NewInt(4711)}, "exports no field") // its method needs a pointer
 	refused[any](t, errors.New("4711"), "exports no field")
 	refused(t, writeOnly{4711}, "UnmarshalJSON")
+	refused(t, &writeOnly{4711}, "UnmarshalJSON")
+	refused(t, struct{ Total *writeOnly }{&writeOnly{4711}}, "UnmarshalJSON")
 	refused(t, map[string]any{"id": 700000000000004711}, "loses digits")
 	refused(t, map[string]any{"id": -(1<<53 + 1)}, "loses digits")
 	refused(t, map[string]any{"id": 700000000000000100}, "loses digits") // the shortest spelling of …128
@@ -155,6 +157,27 @@ func TestEncode_WriteOnlyTypeInInterface(t *testing.T) {
 	}
 	survives(t, map[string]any{"order": order{1, writeOnly{995}}},
 		map[string]any{"order": map[string]any{"Status": "paid", "Total": map[string]any{"cents": 995.0}}})
+}
+
+// secret chooses not to be stored.
+type secret struct{ text string }
+
+func (secret) MarshalJSON() ([]byte, error) { return []byte("null"), nil }
+
+// bill reads its write-only field back itself.
+type bill struct{ Total writeOnly }
+
+func (b *bill) UnmarshalJSON(data []byte) error {
+	var stored struct{ Total struct{ Cents int64 } }
+	err := json.Unmarshal(data, &stored)
+	b.Total.cents = stored.Total.Cents
+	return err
+}
+
+func TestEncode_WriteOnlyTypeThatLosesNothing(t *testing.T) {
+	type user struct{ Password secret }
+	survives(t, user{secret{"4711"}}, user{})
+	unchanged(t, bill{writeOnly{995}})
 }
 
 // set is written in the random order of its map.

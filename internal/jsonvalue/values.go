@@ -9,21 +9,31 @@ import (
 	"math/big"
 	"reflect"
 	"slices"
+	"sync"
 )
 
 // checkOpaque returns an error if v has an opaque struct that is set. Check cannot know that of one
-// behind a pointer or in an interface.
-func checkOpaque(v reflect.Value) (err error) {
+// behind a pointer or in an interface. data is the JSON of v, and decoded points to its decoded copy.
+func checkOpaque(v reflect.Value, data []byte, decoded any) (err error) {
+	// A struct without a method that reads it may write a constant, or be read by an enclosing type.
+	isRestored := sync.OnceValue(func() bool {
+		again, err := json.Marshal(decoded)
+		return err == nil && bytes.Equal(again, data)
+	})
+
 	walkValue(v, func(v reflect.Value, s *shape, inInterface bool) (descend bool) {
 		writesItself := s.marshals || (s.pointerMarshals && v.CanAddr())
-
-		// The contents of an interface come back in generic types, and need no method to read them.
-		survives := writesItself && (inInterface || s.unmarshals)
 		isSet := func(f field) bool { return !isEmpty(v.Field(f.Index[0])) }
-		if s.isOpaque && !survives && slices.ContainsFunc(s.fields, isSet) {
-			err = fmt.Errorf("JSON cannot carry type %v, which exports no field; give it MarshalJSON and UnmarshalJSON", v.Type())
+
+		if s.isOpaque && slices.ContainsFunc(s.fields, isSet) {
+			// The contents of an interface come back in generic types, and need no method to read them.
+			if survives := writesItself && (inInterface || s.unmarshals || isRestored()); !survives {
+				err = fmt.Errorf("JSON cannot carry type %v, which exports no field; give it MarshalJSON and UnmarshalJSON", v.Type())
+			}
 		}
-		return err == nil && !writesItself
+
+		// A pointer has the methods of its target, which may still lack one that reads it.
+		return err == nil && (!writesItself || v.Kind() == reflect.Pointer)
 	})
 	return err
 }
