@@ -123,6 +123,14 @@ func (ck *checker) note(key, format string, args ...any) {
 	if len(ck.events) > 4000 {
 		ck.events = slices.Delete(ck.events, 0, 2000)
 	}
+
+	// The engine modifies a backend's refusal, and another goroutine may format the history meanwhile.
+	for i, arg := range args {
+		if busy, ok := arg.(*core.NotAcquiredError); ok && busy != nil {
+			snapshot := *busy
+			args[i] = &snapshot
+		}
+	}
 	ck.events = append(ck.events, event{time.Now(), key, format, args})
 }
 
