@@ -23,6 +23,8 @@ import (
 //   - [ErrInvalidOption] if the token is malformed or was made under another prefix.
 //   - [ErrUnavailable] if the backend failed, even if a fallback stands in for it. The token may or
 //     may not be used up, so try again. The same holds for ctx's error.
+//   - [ErrNotAcquired] if a fallback still has another holder of the key in this process. The token
+//     stays usable, so try again.
 //   - [ErrDenied], [ErrConflict] or [ErrClosed].
 func (locks *Locks) Resume(ctx context.Context, token string, opts ...Option) (*Lease, error) {
 	parked, err := parseTransferToken(token)
