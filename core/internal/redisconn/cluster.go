@@ -16,6 +16,8 @@ type cluster struct {
 	given  redis.UniversalClient // the user's client, which may be a wrapper
 	client atomic.Pointer[redis.ClusterClient]
 
+	lookupDelay time.Duration // see maxLookups
+
 	loaded atomic.Bool // the client knows the slots, so MasterForKey does not block
 	// nodes maps each *redis.Client that was a master to its *node. Entries of servers that are gone
 	// are kept, and take a few kilobytes each.

@@ -50,6 +50,7 @@
 //
 //   - Conn copies the client's hooks, and a hook that is added last runs last. On a Cluster client, a
 //     canceled context stops a command only after the hooks: TestHooks_RewritingAppliesToEveryCommand.
+//   - Such a command ends with the context's Err: TestHooks_DryRunOnClusterShowsNoError.
 //   - A clone has no hooks before 9.24: TestHooks_MockIsObeyed.
 //   - The clients of a Cluster's nodes have their own hooks: TestHooks_UnsafeOnesAreRefused.
 //   - A command prints an argument with its String method: TestHooks_SeeNoSecrets.

@@ -175,7 +175,7 @@ func clusterHookEffect(ctx context.Context, client redis.UniversalClient, key st
 	return newHookEffect(key, run(eval), run(evalSha))
 }
 
-// observedContext calls observe whenever its Done method is called.
+// observedContext wraps a cancelled context, and calls observe whenever its Done method is called.
 type observedContext struct {
 	context.Context
 	observe func()
@@ -185,3 +185,7 @@ func (c observedContext) Done() <-chan struct{} {
 	c.observe()
 	return c.Context.Done()
 }
+
+// Err becomes the error of the command. Tracing hooks report [context.Canceled] as a failure, but not
+// [redis.Nil].
+func (observedContext) Err() error { return redis.Nil }

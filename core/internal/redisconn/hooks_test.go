@@ -357,3 +357,41 @@ func TestHooks_SeeNoErrorBeforeTheReply(t *testing.T) {
 		t.Errorf("the hook saw the errors %v in:\n%s", hook.errs, hook.printed.String())
 	}
 }
+
+// resultHook records the errors that a tracer would report. Like redisotel, it ignores [redis.Nil].
+type resultHook struct {
+	printingHook
+	dryRuns int
+}
+
+func (h *resultHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		err := next(ctx, cmd)
+		if isDryRun([]redis.Cmder{cmd}) {
+			h.mu.Lock()
+			defer h.mu.Unlock()
+			h.dryRuns++
+			if err != nil && !errors.Is(err, redis.Nil) {
+				h.errs = append(h.errs, err)
+			}
+		}
+		return err
+	}
+}
+
+// Each process makes a dry run, so an error in it would show in a trace after each deployment.
+func TestHooks_DryRunOnClusterShowsNoError(t *testing.T) {
+	t.Parallel()
+	cluster := redistest.StartCluster(t, 1, 0)
+	rdb, onCluster, onNode := cluster.Client(), &resultHook{}, &resultHook{}
+	rdb.AddHook(onCluster)
+	rdb.OnNewNode(func(node *redis.Client) { node.AddHook(onNode) })
+	healthyStore{t, open(t, rdb)}.mustAcquire(hold("k"))
+
+	if onCluster.dryRuns == 0 || len(onCluster.errs)+len(onNode.errs) > 0 {
+		t.Errorf("in %d commands, the Cluster's hook saw %v and the node's %v", onCluster.dryRuns, onCluster.errs, onNode.errs)
+	}
+	if n := calls(cluster.Nodes()[0].Client(), "eval"); n > 0 {
+		t.Errorf("the server has run %d scripts of the dry run", n)
+	}
+}

@@ -16,13 +16,15 @@ const (
 	// go-redis asks one random node for the slots, and waits for seconds if that node hangs. In the
 	// meantime a master that was replaced long ago would look like an outage. So up to maxLookups
 	// lookups run side by side, started lookupDelay apart.
-	maxLookups  = 6
-	lookupDelay = 100 * time.Millisecond
+	maxLookups = 6
 	// lookupTimeout ends a lookup on a client that has no timeouts of its own.
 	lookupTimeout = 30 * time.Second
 	// reloadInterval is the shortest time between two reloads of the slots.
 	reloadInterval = 200 * time.Millisecond
 )
+
+// lookupDelay is a variable for tests. It is read when a router is created.
+var lookupDelay = 100 * time.Millisecond
 
 var errNoSlots = fmt.Errorf("the Cluster's slots are not known yet: %w", context.DeadlineExceeded)
 
@@ -141,7 +143,7 @@ func (c *cluster) lookUpSlots(client *redis.ClusterClient) error {
 			return err
 		case <-giveUp:
 			return errNoSlots
-		case <-time.After(lookupDelay):
+		case <-time.After(c.lookupDelay):
 		}
 	}
 }

@@ -41,7 +41,7 @@ func New(rdb redis.UniversalClient) *Router {
 		rt.viaClient = rt.entry.through(rdb)
 		rt.hooks.detect = func(ctx context.Context, key string) hookEffect { return clientHookEffect(ctx, inner, key) }
 	case *redis.ClusterClient:
-		rt.cluster = &cluster{given: rdb}
+		rt.cluster = &cluster{given: rdb, lookupDelay: lookupDelay}
 		rt.cluster.client.Store(inner)
 		rt.entry = &node{health: newSeedHealth(inner.Options())}
 		rt.viaClient = newNode(rdb, nil)
