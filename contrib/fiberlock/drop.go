@@ -14,7 +14,7 @@ import (
 func (x *exchange) hasDropped() bool {
 	// After a timeout the server may have closed the connection itself.
 	isRemembered := x.Replay > 0 || x.HasCooldown()
-	if !isRemembered || x.requestContext().Err() != nil {
+	if !isRemembered || x.hasRequestEnded() {
 		return false
 	}
 

@@ -157,7 +157,7 @@ func (x *exchange) Render(err error) {
 // Detach restores the context, unless another goroutine may be using c: the handler of an inner
 // timeout, or the middlewares outside an outer one.
 func (x *exchange) Detach() {
-	if !x.stillRunning && x.requestContext().Err() == nil {
+	if !x.stillRunning && !x.hasRequestEnded() {
 		x.c.SetContext(x.request.Context())
 	}
 }

@@ -2,7 +2,6 @@ package fiberlock
 
 import (
 	"bytes"
-	"context"
 	"log/slog"
 	"strings"
 
@@ -19,15 +18,15 @@ import (
 var timeoutSharesResponse = strings.HasPrefix(fiber.Version, "3.5.") || strings.HasPrefix(fiber.Version, "3.6.")
 
 // hasTimedOut reports whether an outer timeout middleware has responded.
-func (x *exchange) hasTimedOut() bool { return x.c.IsAbandoned() && x.requestContext().Err() != nil }
+func (x *exchange) hasTimedOut() bool { return x.c.IsAbandoned() && x.hasRequestEnded() }
 
 // hasInnerTimeoutFired reports whether a timeout inside the lock has returned without its handler.
 // Unlike an outer one, it leaves the request's context alive.
 func (x *exchange) hasInnerTimeoutFired() bool {
-	return x.c.IsAbandoned() && x.requestContext().Err() == nil && x.c.RequestCtx().LastTimeoutErrorResponse() != nil
+	return x.c.IsAbandoned() && !x.hasRequestEnded() && x.c.RequestCtx().LastTimeoutErrorResponse() != nil
 }
 
-func (x *exchange) requestContext() context.Context { return admit.RequestContext(x.request.Context()) }
+func (x *exchange) hasRequestEnded() bool { return admit.HasRequestEnded(x.request.Context()) }
 
 // markResponse lets isResponseShared recognize a copy of the handler's response. The mark is the
 // connection's address, which fasthttp copies with a response but never sends.

@@ -117,6 +117,48 @@ func TestTimeout_OnTimeoutDoesNotDecideTheOutcome(t *testing.T) {
 	}
 }
 
+// Idempotency is installed on the app, so a route's timeout lies between it and the route's lock.
+func TestTimeout_BetweenIdempotencyAndTheLock(t *testing.T) {
+	logtest.Capture(t)
+
+	for name, user := range map[string]string{"without a key": "", "with a key": "ada"} {
+		t.Run(name, func(t *testing.T) {
+			locks := fiberlock.WithLocker(locktest.New(t, core.WithTTL(2*time.Second), core.WithWait(30*time.Second)))
+			timedOut := make(chan struct{})
+			var runs atomic.Int32
+
+			app := fiber.New()
+			app.Use(func(c fiber.Ctx) error {
+				c.Request().Header.Set("Idempotency-Key", c.Query("key"))
+				return c.Next()
+			})
+			app.Use(fiberlock.Idempotency(fiberlock.Optional(func(fiber.Ctx) (string, error) { return user, nil }), time.Hour, locks))
+			app.Use(func(c fiber.Ctx) error {
+				ctx, fire := context.WithCancel(c.Context()) // the timeout treats any end of its context alike
+				t.Cleanup(fire)
+				c.SetContext(ctx)
+				c.Locals("fire", fire)
+				return c.Next()
+			})
+			lock := fiberlock.ByParam("order", locks, fiberlock.WithCooldown(time.Hour))
+			app.Post("/:order", timeout.New(lock, timeout.Config{Timeout: time.Minute}), func(c fiber.Ctx) error {
+				if runs.Add(1) == 1 {
+					c.Locals("fire").(context.CancelFunc)()
+					<-timedOut
+				}
+				return c.SendString("paid")
+			})
+
+			s := serve(t, app)
+			s.post("/42?key=1")
+			close(timedOut)
+			if retry := s.post("/42?key=2"); runs.Load() != 1 || !retry.isCompleted() {
+				t.Errorf("the retry got %+v after %d runs", retry, runs.Load())
+			}
+		})
+	}
+}
+
 // The error cannot be rendered for the first client any more, so there is no response to store.
 func TestTimeout_AcceptedErrorIsCompleted(t *testing.T) {
 	retry, runs := retryAfterTimeout(t, nil, func(fiber.Ctx) error { return fiber.ErrPaymentRequired },

@@ -76,6 +76,18 @@ func RequestContext(ctx context.Context) context.Context {
 	return ctx
 }
 
+// HasRequestEnded reports whether the client has left or a timeout has fired, either outside of all
+// admissions that ctx runs under or between two of them. A lost lease does not count.
+func HasRequestEnded(ctx context.Context) bool {
+	for a := admissionOf(ctx); a != nil; a = admissionOf(ctx) {
+		if ctx.Err() != nil && !isLoss(context.Cause(ctx)) {
+			return true
+		}
+		ctx = a.outer
+	}
+	return ctx.Err() != nil
+}
+
 // Context returns the context for the handler. It ends with the leases. If no lock was needed and
 // the handler is not detached, it is the request's own context.
 func (a *Admission) Context() context.Context {
