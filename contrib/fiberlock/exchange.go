@@ -72,7 +72,7 @@ func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 		x.markResponse()
 	}
 	if r != x.request.Request {
-		x.c.SetContext(r.Context())
+		setContext(r.Context(), x.c)
 	}
 }
 
@@ -165,7 +165,7 @@ func (x *exchange) Detach() {
 // Pass implements [web.Passer].
 func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
 	x.request.restoreStream()
-	x.c.SetContext(r.Context())
+	setContext(r.Context(), x.c)
 	defer x.Detach()
 
 	x.err = x.c.Next()

@@ -1,6 +1,7 @@
 package fiberlock_test
 
 import (
+	"context"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -59,17 +60,25 @@ func TestOptional_OtherSpellings(t *testing.T) {
 	}
 }
 
-// Service code may get c as its context.
+// Service code may get c as its context, and derive its own from it.
 func TestMarkDone_BehindFiberContext(t *testing.T) {
-	app := newApp(fiber.Config{})
-	lock := fiberlock.ByParam("id", fiberlock.WithLocker(locktest.New(t)), fiberlock.WithCooldown(time.Hour))
-	app.Post("/o/:id", lock, func(c fiber.Ctx) error {
-		httplock.MarkDone(c)
-		return fiber.ErrBadGateway
-	})
+	type ownKey struct{}
+	for name, contextOf := range map[string]func(c fiber.Ctx) context.Context{
+		"c":            func(c fiber.Ctx) context.Context { return c },
+		"a child":      func(c fiber.Ctx) context.Context { return context.WithValue(c, ownKey{}, 1) },
+		"c.RequestCtx": func(c fiber.Ctx) context.Context { return c.RequestCtx() },
+		"c.Context":    func(c fiber.Ctx) context.Context { return c.Context() },
+	} {
+		app := newApp(fiber.Config{})
+		lock := fiberlock.ByParam("id", fiberlock.WithLocker(locktest.New(t)), fiberlock.WithCooldown(time.Hour))
+		app.Post("/o/:id", lock, func(c fiber.Ctx) error {
+			httplock.MarkDone(contextOf(c))
+			return fiber.ErrBadGateway
+		})
 
-	service := asHTTP(app)
-	if first, retry := adaptertest.Post(service, "/o/1", "").Code, adaptertest.Post(service, "/o/1", "").Code; first != 502 || retry != 409 {
-		t.Errorf("got %d and %d, want 502 and 409", first, retry)
+		service := asHTTP(app)
+		if first, retry := adaptertest.Post(service, "/o/1", "").Code, adaptertest.Post(service, "/o/1", "").Code; first != 502 || retry != 409 {
+			t.Errorf("%s: got %d and %d, want 502 and 409", name, first, retry)
+		}
 	}
 }

@@ -22,13 +22,23 @@ func MarkFailed(c fiber.Ctx) { admit.MarkFailed(c.Context()) }
 // the handler returns, so it does not survive a crash; package sqllock covers that.
 //
 // It reaches every lock around the handler. It does nothing outside of one, or after the middleware has
-// returned. Code that has only c.Context() calls httplock.MarkDone.
+// returned. Code that has only a context, derived from c or c.Context(), calls httplock.MarkDone.
 func MarkDone(c fiber.Ctx) { admit.MarkDone(c.Context()) }
+
+// fiberCtxKey is where c has itself, so that it can be found from a context that is derived from c or
+// from c.RequestCtx().
+type fiberCtxKey struct{}
+
+// setContext makes ctx, which has an admission, the context of c.
+func setContext(ctx context.Context, c fiber.Ctx) {
+	c.SetContext(ctx)
+	c.RequestCtx().SetUserValue(fiberCtxKey{}, c)
+}
 
 // Service code may get c as its context, which hides c.Context().
 func init() {
 	admit.RegisterUnwrapper(func(ctx context.Context) context.Context {
-		if c, ok := ctx.(fiber.Ctx); ok {
+		if c, ok := ctx.Value(fiberCtxKey{}).(fiber.Ctx); ok {
 			return c.Context()
 		}
 		return nil
