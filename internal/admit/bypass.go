@@ -65,7 +65,7 @@ func isOutage(err error) bool {
 // without a lock. missedKey is the innermost key that failed open, unless a lock further in was
 // granted. It is the key that [core.FromContext] would have returned a lease for.
 func BypassOf(ctx context.Context) (missedKey string, isBypassed bool) {
-	for a := admissionOf(ctx); a != nil && a.bypass != nil; a = admissionOf(a.outer) {
+	for a := findAdmission(ctx); a != nil && a.bypass != nil; a = admissionOf(a.outer) {
 		if !a.IsKeyless() {
 			return a.bypass.missedKey, true
 		}

@@ -199,3 +199,23 @@ func TestFence_NilLease(t *testing.T) {
 		}
 	})
 }
+
+// Service code often gets gin's c as its context. Fence must not begin to fail when Redis does.
+func TestFence_FailsOpenBehindGinContext(t *testing.T) {
+	gin.SetMode(gin.ReleaseMode)
+	onEachEngine(t, func(t *testing.T, db *database) {
+		down := ginlock.WithLocker(adaptertest.RefusingLocker(core.ErrUnavailable))
+		router := gin.New()
+		router.POST("/orders/:order", ginlock.ByParam("order", down, ginlock.WithFailOpen()), func(c *gin.Context) {
+			tx := db.begin()
+			lease, _ := ginlock.Lease(c)
+
+			// With c itself, a goroutine of database/sql would call c.Done after the handler has returned.
+			must(t, sqllock.Fence(context.WithoutCancel(c), tx.in, lease))
+			must(t, tx.commit())
+		})
+
+		adaptertest.Post(router, "/orders/42", "")
+		db.wantRows("latchkit", 1)
+	})
+}
