@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	. "github.com/latchkit/latchkit/otellock"
@@ -107,6 +111,35 @@ func TestRedis_Down(t *testing.T) {
 	wantNoAttributes(t, l.spansNamed("lock.acquire")[1], attrWaitedHolder) // nobody holds the key
 	if n, _ := l.sum("latchkit.contentions"); n != 0 {
 		t.Errorf("%d contentions", n)
+	}
+}
+
+func TestRedis_FailOpenShowsTheOutage(t *testing.T) {
+	logtest.Capture(t)
+	server := redistest.Start(t)
+	l := newFixture(t)
+	locks := l.locks(core.Redis(server.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })))
+	server.Kill()
+
+	user := func(*http.Request) (string, error) { return "ada", nil }
+	idempotency := httplock.Idempotency(user, time.Hour, httplock.WithLocker(locks), httplock.WithFailOpen())
+	service := idempotency(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusCreated) }))
+
+	ctx, request := l.tp.Tracer("test").Start(t.Context(), "POST /orders")
+	defer request.End()
+	w, r := httptest.NewRecorder(), httptest.NewRequestWithContext(ctx, http.MethodPost, "/orders", nil)
+	r.Header.Set("Idempotency-Key", "k")
+	if service.ServeHTTP(w, r); w.Code != http.StatusCreated {
+		t.Errorf("got %d, want the handler's 201", w.Code)
+	}
+
+	s := l.span("lock.acquire")
+	wantAttributes(t, s, attrOutcome.String("error"), attrErrorType.String("unavailable"))
+	if status := s.Status(); status.Code != codes.Error || !strings.Contains(status.Description, "connection refused") {
+		t.Errorf("status %v", status)
+	}
+	if s.Parent().SpanID() != request.SpanContext().SpanID() {
+		t.Error("lock.acquire is not a child of the request")
 	}
 }
 
