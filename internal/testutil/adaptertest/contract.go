@@ -371,7 +371,8 @@ func lateMarkDoesNothing(t *testing.T, c Contract) {
 			return ErrFailed
 		}})
 
-	for range 2 {
+	// The third call shows that the first mark has not reached the second call either.
+	for range 3 {
 		if result := call(t.Context(), "pay", "42"); !result.Failed {
 			t.Fatalf("%+v, want the handler's failure", result)
 		}
