@@ -232,7 +232,7 @@ func TestEncode_LeavesOutUnexportedFields(t *testing.T) {
 			loadedTypes [1]bool
 		}
 		type user struct{ Edges edges }
-		survives(t, &user{edges{[]*pet{{"Rex", new(int)}}, [1]bool{true}}}, &user{edges{Pets: []*pet{{Name: "Rex"}}}})
+		survives(t, &user{edges{[]*pet{{Name: "Rex", userPets: new(int)}}, [1]bool{true}}}, &user{edges{Pets: []*pet{{Name: "Rex"}}}})
 	})
 }
 
