@@ -269,7 +269,7 @@ func TestClient_FirstConcurrentCallsOnCluster(t *testing.T) {
 	redisconn.SetLookupDelay(t, time.Hour)
 
 	cluster := redistest.StartCluster(t, 3, 0)
-	for round := range 5 {
+	for round := range 40 { // a single round rarely shows a race
 		store := open(t, cluster.Client())
 		var all sync.WaitGroup
 		for i := range 8 {
