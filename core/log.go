@@ -29,7 +29,7 @@ var lossAdvice = map[string]string{
 	driver.ReasonDeleted: "the key disappeared from Redis: " +
 		"check for lockctl force or DEL, a restart or failover, or eviction (maxmemory-policy)",
 	driver.ReasonTaken: "another process holds the key: " +
-		"find it with lockctl show, and check for work that was done twice",
+		"find it with lockctl show, check for work that was done twice, and for a restart or failover of Redis",
 	driver.ReasonDenied: "the server denied the release, so the key stays locked until its TTL ends: " +
 		"check the password and the permissions in docs/redis.md",
 	driver.ReasonForced: "ForceRelease was called in this process",

@@ -83,7 +83,7 @@ func (l *Lease) checkTransferableLocked() error {
 	case l.reentrant || len(h.leases) > 1 || h.isGuest():
 		return l.transferRefusal("another lease relies on the same hold, through reentrancy or an owner token")
 	case l.kept:
-		return l.transferRefusal("the key must store a result, for Once, replay or a cooldown: lock the resource under a key of its own")
+		return l.transferRefusal("the key must store a result, for Once, replay or a cooldown under WithPerRoute: lock the resource under a key of its own")
 	case h.grant.Degraded != "":
 		return keyError("transfer", l.Key(), errHeldByFallback)
 	}

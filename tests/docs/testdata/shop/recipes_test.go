@@ -120,6 +120,9 @@ func TestSubmitJob(t *testing.T) {
 
 		wantError(t, handleJob(worker, key, token), nil)
 		wantEqual(t, "runs, with that of a used token", runs.Load(), 2)
+
+		wantError(t, handleJob(worker, key, token[:10]), nil)
+		wantEqual(t, "runs, with that of a damaged token", runs.Load(), 3)
 	})
 }
 
