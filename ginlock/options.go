@@ -107,6 +107,9 @@ func WithAllowDegraded(allow bool) Option {
 
 // WithErrorHandler lets fn respond to rejected requests; err is a [*httplock.Refusal]. The request
 // is already aborted and its status set, so fn may leave both as they are.
+//
+// An enclosing lock takes a 2xx response of fn for a success, such as the acknowledgement of a
+// duplicate. If it reports a failure, call [MarkFailed].
 func WithErrorHandler(fn func(c *gin.Context, err error)) Option {
 	admit.RequireFunc("WithErrorHandler", fn)
 	return func(m *middleware) { m.onError = fn }

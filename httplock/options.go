@@ -118,6 +118,9 @@ func WithAllowDegraded(allow bool) Option {
 
 // WithErrorHandler lets fn respond to rejected requests; err is a [*Refusal]. If fn writes nothing,
 // the default response is sent.
+//
+// An enclosing lock takes a 2xx response of fn for a success, such as the acknowledgement of a
+// duplicate. If it reports a failure, call [MarkFailed].
 func WithErrorHandler(fn func(w http.ResponseWriter, r *http.Request, err error)) Option {
 	admit.RequireFunc("WithErrorHandler", fn)
 	return func(c *config) { c.onError = fn }

@@ -110,6 +110,9 @@ func WithAllowDegraded(allow bool) Option {
 // WithErrorHandler lets fn respond to rejected requests, or return an error for them; err is a
 // [*httplock.Refusal]. If fn returns err itself, or neither responds nor returns an error, the
 // default response is sent.
+//
+// An enclosing lock takes a 2xx response of fn for a success, such as the acknowledgement of a
+// duplicate. If it reports a failure, call [MarkFailed].
 func WithErrorHandler(fn func(c fiber.Ctx, err error) error) Option {
 	admit.RequireFunc("WithErrorHandler", fn)
 	return func(m *middleware) { m.onError = fn }

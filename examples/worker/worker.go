@@ -35,8 +35,8 @@ func runWorker(ctx context.Context, out io.Writer, args []string) error {
 
 	how := "resumed the lock"
 	lease, err := locks.Resume(ctx, j.Token)
-	if errors.Is(err, core.ErrLost) {
-		// Another worker has used the token, or it has expired. That worker may have died, so only the
+	if errors.Is(err, core.ErrLost) || errors.Is(err, core.ErrInvalidOption) {
+		// The token is used, expired or damaged. A worker that used it may have died, so only the
 		// order's own state says whether the job is done.
 		how = "found the token used, waited for the lock"
 		lease, err = locks.Acquire(ctx, j.Key, core.WithWait(time.Minute))

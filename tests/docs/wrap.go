@@ -12,7 +12,7 @@ import (
 
 // imports are the packages that a fragment may name without importing them.
 var imports = map[string]string{
-	"context": "context", "errors": "errors", "fmt": "fmt", "http": "net/http", "httptest": "net/http/httptest", "regexp": "regexp",
+	"cmp": "cmp", "context": "context", "errors": "errors", "fmt": "fmt", "http": "net/http", "httptest": "net/http/httptest", "regexp": "regexp",
 	"log": "log", "slog": "log/slog", "sql": "database/sql", "strconv": "strconv", "strings": "strings", "testing": "testing", "time": "time", "os": "os",
 	"gin": "github.com/gin-gonic/gin", "echo": "github.com/labstack/echo/v4", "echo5": "github.com/labstack/echo/v5", "redis": "github.com/redis/go-redis/v9",
 	"grpc": "google.golang.org/grpc", "credentials": "google.golang.org/grpc/credentials", "gobreaker": "github.com/sony/gobreaker/v2",

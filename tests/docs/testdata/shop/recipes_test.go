@@ -238,7 +238,7 @@ func TestEnvelope(t *testing.T) {
 		}
 
 		release := hold(t, "order:42")
-		wantBody(`{"code":409,"msg":"The resource is busy"}`)
+		wantBody(`{"code":409,"msg":"Another request for this resource is being handled."}`)
 		release()
 		wantBody(`{"code":7,"msg":"declined"}`)
 		wantBody(`{"code":0}`)
