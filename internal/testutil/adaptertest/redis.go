@@ -17,7 +17,8 @@ func RunHTTPOnRedis(t *testing.T, h HTTP) {
 	server := redistest.Start(t)
 	rdb := server.Client()
 	a := h.adapter("HTTP/1.1")
-	a.Locks = func(t *testing.T) *core.Locks { return locksOn(t, core.Redis(rdb)) }
+	// Each store gets a new client, because go-redis 9.17 races if it clones one that is connecting.
+	a.Locks = func(t *testing.T) *core.Locks { return locksOn(t, core.Redis(server.Client())) }
 	a.Lose = func(ctx context.Context, _ *core.Locks, _ string) error {
 		return rdb.FlushDB(ctx).Err()
 	}
