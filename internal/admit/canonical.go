@@ -54,6 +54,23 @@ func (c Canonical) Key(key string) (string, error) {
 	return key[:start] + canonical, nil
 }
 
+// CommonSpelling returns the same text for all spellings of a number, or of a UUID. [Int] and [UUID]
+// treat the result as they treat value.
+func CommonSpelling(value string) string {
+	asInt, isInt := parseInt(value)
+	asUUID, isUUID := parseUUID(value)
+	switch {
+	case isInt == isUUID:
+		return value
+	case isUUID:
+		return asUUID
+	case asInt[0] == '-':
+		return asInt
+	default:
+		return "+" + asInt // 32 bare digits would also be a UUID
+	}
+}
+
 // unescaper reverses Escape.
 var unescaper = strings.NewReplacer(`\\`, `\`, `\:`, `:`, `\(`, `{`, `\)`, `}`)
 

@@ -3,11 +3,11 @@ package web
 import (
 	"bytes"
 	"encoding/xml"
-	"fmt"
 	"io"
 	"net/http"
 	"regexp"
 	"strings"
+	"sync"
 	"unicode"
 	"unicode/utf8"
 )
@@ -112,11 +112,7 @@ func (f field) inXML(body []byte) ([]string, error) {
 	var text []byte // of the current child, if it is named like f
 	depth, isInField := 0, false
 	for {
-		if exceedsAttributeLimit(body[decoder.InputOffset():]) {
-			return nil, tooMany(fmt.Sprintf("an XML element has more than %d attributes", maxFields))
-		}
-
-		token, err := decoder.RawToken()
+		token, err := nextXMLToken(decoder, body)
 		if err != nil {
 			return values, nil //nolint:nilerr // See the doc comment.
 		}
@@ -144,9 +140,22 @@ func (f field) inXML(body []byte) ([]string, error) {
 	}
 }
 
-// exceedsAttributeLimit reports whether text begins with a start tag that has more attributes than a
-// form may have fields. encoding/xml would keep them all, in 50 times the size of the tag.
-func exceedsAttributeLimit(text []byte) bool {
+// longTagMu is held while a tag with very many attributes is parsed. encoding/xml allocates 50 times
+// the size of such a tag, so the process parses one at a time.
+var longTagMu sync.Mutex
+
+// nextXMLToken returns the next token of a decoder that reads body.
+func nextXMLToken(decoder *xml.Decoder, body []byte) (xml.Token, error) {
+	if hasManyAttributes(body[decoder.InputOffset():]) {
+		longTagMu.Lock()
+		defer longTagMu.Unlock()
+	}
+	return decoder.RawToken()
+}
+
+// hasManyAttributes reports whether text begins with a start tag that has more attributes than a form
+// may have fields.
+func hasManyAttributes(text []byte) bool {
 	if len(text) < 2 || text[0] != '<' || text[1] == '!' || text[1] == '?' {
 		return false
 	}

@@ -69,22 +69,22 @@ func jsonValues(body []byte, path []string, what string) ([]string, error) {
 		return nil, err
 	}
 
-	var found jsonSpellings
-	findInJSON(valid, path, found.add)
-	if found.isIncomplete {
-		return nil, admit.Repeated(what)
+	var found jsonValueList
+	var last []byte
+	var invalid error
+	findInJSON(valid, path, func(raw []byte) {
+		if last = raw; invalid == nil && found.needs(raw) {
+			var value string
+			value, invalid = jsonScalar(raw, what)
+			found.values = AppendValue(found.values, value)
+		}
+	})
+	if invalid != nil || len(found.values) < 2 {
+		return found.values, invalid
 	}
 
-	var values []string
-	for _, raw := range found.encoded {
-		value, err := jsonScalar(raw, what)
-		if err != nil {
-			return nil, err
-		}
-		values = append(values, value)
-	}
-	slices.Reverse(values) // Decoders use the last of several members.
-	return values, nil
+	value, err := jsonScalar(last, what) // Decoders use the last of several members.
+	return append([]string{value}, found.values...), err
 }
 
 // findInJSON calls found with the encoded values at path in all top-level values of valid.
@@ -94,19 +94,26 @@ func findInJSON(valid []byte, path []string, found func(encoded []byte)) {
 	}
 }
 
-// jsonSpellings are the different encoded values of a name, in the order of their last occurrence.
-// They are compared before they are decoded, because the five bytes of 1e308 make 309.
-type jsonSpellings struct {
-	encoded      [][]byte
-	isIncomplete bool // there were more than maxSpellings
+// jsonValueList collects the values of a name. It avoids decoding a repeated one, because the five
+// bytes of 1e308 make 309.
+type jsonValueList struct {
+	values []string // see AppendValue
+	seen   [][]byte // the first maxSeenEncodings different encoded values
 }
 
-func (s *jsonSpellings) add(encoded []byte) {
-	if s.isIncomplete {
-		return
+const maxSeenEncodings = 32
+
+// needs reports whether an encoded value has to be decoded and appended, and notes it as seen.
+func (l *jsonValueList) needs(encoded []byte) bool {
+	isSame := func(other []byte) bool { return bytes.Equal(other, encoded) }
+	if len(l.values) == maxValues || slices.ContainsFunc(l.seen, isSame) {
+		return false
 	}
-	others := slices.DeleteFunc(s.encoded, func(other []byte) bool { return bytes.Equal(other, encoded) })
-	s.encoded, s.isIncomplete = append(others, encoded), len(others) == maxSpellings
+
+	if len(l.seen) < maxSeenEncodings {
+		l.seen = append(l.seen, encoded)
+	}
+	return true
 }
 
 // inJSON returns the values that Bind could take for f from a JSON body.
@@ -118,7 +125,7 @@ func (f field) inJSON(body []byte) ([]string, error) {
 		return nil, err // A more lenient decoder might read a value from it.
 	}
 
-	var found jsonSpellings
+	var found jsonValueList
 	findInJSON(valid, []string{f.name}, func(raw []byte) {
 		elements := jsonScanner{raw}
 		if raw[0] == '[' { // It can fill a slice, as a repeated query parameter does.
@@ -126,25 +133,20 @@ func (f field) inJSON(body []byte) ([]string, error) {
 		}
 
 		for elements.peek() != 0 {
-			// An object or array cannot fill the same variable as a query parameter.
-			if element := elements.value(); element[0] != '{' && element[0] != '[' {
-				found.add(element)
+			element := elements.value()
+			isScalar := element[0] != '{' && element[0] != '[' // Others cannot fill the same variable.
+			if !isScalar || !found.needs(element) {
+				continue
 			}
+
+			value, err := jsonScalar(element, f.what)
+			if err != nil {
+				value = string(element) // Such as true, which ?name=true agrees with.
+			}
+			found.values = AppendValue(found.values, value)
 		}
 	})
-	if found.isIncomplete {
-		return nil, admit.Repeated(f.what)
-	}
-
-	var values []string
-	for _, raw := range found.encoded {
-		value, err := jsonScalar(raw, f.what)
-		if err != nil {
-			value = string(raw) // Such as true, which ?name=true agrees with.
-		}
-		values = append(values, value)
-	}
-	return values, nil
+	return found.values, nil
 }
 
 // jsonScalar returns the text of an encoded string or number, and "" for null.

@@ -1,26 +1,32 @@
 package web
 
-import "slices"
+import (
+	"slices"
 
-const (
-	// maxSpellings is how many different values of one name are kept. They may all be spellings of one
-	// value, such as 42 and 042, but no client sends this many.
-	maxSpellings = 32
-
-	// moreValues stands for the values that were not kept. No spelling of a number or UUID equals it, so
-	// the name is rejected as ambiguous.
-	moreValues = "(more values)"
+	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// AppendValue appends a value of a name to those found so far, unless it is among them. The list
-// stays short, although a body may repeat a name half a million times.
+const (
+	// verbatimValues is how many values of a name are kept as they were sent. At least two of them are
+	// not empty, so from then on only Int or UUID can accept the name.
+	verbatimValues = 3
+
+	// maxValues is the length at which a list is ambiguous for every key function. Besides the empty
+	// value, at most two common spellings can be equal, because 32 digits are both a number and a UUID.
+	maxValues = verbatimValues + 4
+)
+
+// AppendValue appends a value of a name to those found so far, if it can make a difference to the
+// key. The list stays short, although a body may repeat a name half a million times.
 func AppendValue(values []string, value string) []string {
-	switch {
-	case len(values) > maxSpellings || slices.Contains(values, value):
+	if len(values) == maxValues || slices.Contains(values, value) {
 		return values
-	case len(values) == maxSpellings:
-		return append(values, moreValues)
-	default:
-		return append(values, value)
 	}
+
+	if len(values) >= verbatimValues {
+		if value = admit.CommonSpelling(value); slices.Contains(values, value) {
+			return values
+		}
+	}
+	return append(values, value)
 }

@@ -31,7 +31,7 @@ func TestKeys_ManyValuesOfOneName(t *testing.T) {
 		{xmlType, "<r><order>", "</order><order>", "</order></r>", Query("order")},
 	} {
 		key := Canonical(admit.Int, Keyed("order", c.key))
-		for _, spellings := range []int{1, maxSpellings, maxSpellings + 1} {
+		for _, spellings := range []int{1, 2, 100} {
 			var values []string
 			for i := range 100 {
 				values = append(values, strings.Repeat("0", i%spellings)+"42")
@@ -39,13 +39,23 @@ func TestKeys_ManyValuesOfOneName(t *testing.T) {
 			body := c.start + strings.Join(values, c.separator)
 
 			got, err := key(bodyRequest(c.contentType, body+c.end))
-			if spellings <= maxSpellings && got != "order:42" {
+			if got != "order:42" {
 				t.Errorf("%s, %d spellings: %q, %v", c.start, spellings, got, err)
 			}
 			if got, err := key(bodyRequest(c.contentType, body+c.separator+"43"+c.end)); reasonOf(err) != admit.BadKey {
 				t.Errorf("%s, %d spellings and another order: %q, %v", c.start, spellings, got, err)
 			}
 		}
+	}
+}
+
+func TestKeys_ManyXMLAttributes(t *testing.T) {
+	start := "<r" + strings.Repeat(` a=">"`, 2*maxFields)
+	if got, err := Query("order")(bodyRequest(xmlType, start+` order="42"/>`)); got != "42" {
+		t.Errorf("the same order: %q, %v", got, err)
+	}
+	if got, err := Query("order")(bodyRequest(xmlType, start+` order="43"/>`)); reasonOf(err) != admit.BadKey {
+		t.Errorf("another order: %q, %v", got, err)
 	}
 }
 

@@ -122,8 +122,6 @@ func rejectedRequests() []request {
 		{name: "form inside JSON differs", key: json, header: formType, body: `{"order":42,"x":"&order=43&"}`, detail: differs},
 		{name: "nested JSON that Bind would not read", key: from("json", "order.id"), target: "/o/1?id=43", header: formType,
 			body: `{"order":{"id":42}}`, detail: `the query parameter "id"`},
-		{name: "too many attributes", key: query, target: orderURL, header: contentTypeHeader("text/xml"),
-			body: "<r" + strings.Repeat(` a=">"`, 10_001) + "/>", status: tooLarge, detail: "10000 attributes"},
 		{name: "YAML has the name", key: query, target: orderURL, header: contentTypeHeader("application/yaml"), body: "Order: 43", status: unsupported, detail: "Content-Type"},
 		{name: "TOML escapes the name", key: query, target: orderURL, header: contentTypeHeader("application/toml"), body: `"\u006frder" = 43`, status: unsupported},
 		{name: "MessagePack array", key: query, target: orderURL, header: contentTypeHeader("application/msgpack"), body: "\x91\x2b", status: unsupported},
