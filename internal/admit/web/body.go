@@ -137,11 +137,12 @@ func (b *bufferedBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// bodyScope replaces r.Body while a middleware reads the key. It carries the middleware's size limit
+// bodyScope replaces r.Body while a middleware reads the key. It carries the middleware's settings
 // to the key functions, which get only the request.
 type bodyScope struct {
 	io.ReadCloser
-	limit int64
+	limit  int64
+	writer http.ResponseWriter // for read deadlines; nil outside a middleware
 }
 
 // defaultScope applies when a program calls a key function itself.
@@ -170,9 +171,15 @@ func (scope *bodyScope) buffer(r *http.Request) error {
 	}
 
 	slot := bodySlot(r)
-	original := *slot
+	original, source := *slot, *slot
+	if scope.writer != nil {
+		var done func()
+		source, done = limitReadRate(scope.writer, r, maxReadCredit)
+		defer done()
+	}
+
 	wasAtEOF := r.ContentLength < 0 && hasReportedEOF(original)
-	data, err := scope.readAll(original, r.ContentLength)
+	data, err := scope.readAll(source, r.ContentLength)
 
 	var keyErr *admit.KeyError
 	switch {
@@ -195,9 +202,6 @@ func (scope *bodyScope) readAll(source io.Reader, announced int64) (data []byte,
 	for {
 		if len(data) == cap(data) {
 			size := nextBufferSize(int64(len(data)), announced, scope.limit)
-			if cap(data) <= largeBody && size > largeBody {
-				defer awaitReadTurn()() // only once, because the buffer is large from now on
-			}
 			data = append(make([]byte, 0, size), data...)
 		}
 

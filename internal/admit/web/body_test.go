@@ -98,7 +98,7 @@ var constantKey = keyReader(func() (string, error) { return "k", nil })
 func read(tb testing.TB, s Settings, r *http.Request, x RequestReader) (admit.Request, error) {
 	res := new(reservation)
 	tb.Cleanup(res.release)
-	return s.readRequest(r, x, res)
+	return s.readRequest(httptest.NewRecorder(), r, x, res)
 }
 
 func withMaxBody(n int64) Settings { return Settings{ReadSettings: ReadSettings{MaxBody: n}} }

@@ -1,9 +1,7 @@
 package web
 
 import (
-	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
@@ -65,29 +63,5 @@ func (res *reservation) release() {
 	if res.size > 0 {
 		bodyBudget.used.Add(-res.size)
 		res.size = 0
-	}
-}
-
-// Whether a request will wait is known only after its body has been read. So that a burst of uploads
-// is not in memory all at once by then, large bodies take turns to be read.
-const (
-	largeBody     = 256 << 10
-	maxLargeReads = 64
-
-	// maxReadTurn is how long a body counts as one of maxLargeReads. Reading goes on after that, so
-	// slow clients delay others only if their uploads add up to more than 64 MiB a second.
-	maxReadTurn = 250 * time.Millisecond
-)
-
-var largeReads = make(chan struct{}, maxLargeReads)
-
-// awaitReadTurn blocks until another large body may be read. The caller must then call done.
-func awaitReadTurn() (done func()) {
-	largeReads <- struct{}{}
-	end := sync.OnceFunc(func() { <-largeReads })
-	timer := time.AfterFunc(maxReadTurn, end)
-	return func() {
-		timer.Stop()
-		end()
 	}
 }

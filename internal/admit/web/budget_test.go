@@ -6,10 +6,7 @@ import (
 	"math"
 	"net/http"
 	"net/http/httptest"
-	"sync"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 )
 
@@ -153,45 +150,4 @@ func TestBody_LargestAnnouncedLength(t *testing.T) {
 	if _, err := read(t, withMaxBody(math.MaxInt64), r, constantKey); err != nil {
 		t.Error(err)
 	}
-}
-
-func TestBody_LargeBodiesTakeTurns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		// Only a channel that was made in the bubble lets its clock advance.
-		defer func(outside chan struct{}) { largeReads = outside }(largeReads)
-		largeReads = make(chan struct{}, maxLargeReads)
-
-		// Each client sends part of its body, and then stalls.
-		var stalled atomic.Int32
-		var all sync.WaitGroup
-		resume := make(chan struct{})
-		for range maxLargeReads + 1 {
-			body, send := io.Pipe()
-			all.Go(func() {
-				_, _ = send.Write(upload[:2*largeBody])
-				stalled.Add(1)
-				<-resume
-				_ = send.Close()
-			})
-			all.Go(func() {
-				if _, err := Body(httptest.NewRequest(http.MethodPost, "/", body)); err != nil {
-					t.Error(err)
-				}
-			})
-		}
-
-		synctest.Wait()
-		if n := stalled.Load(); n != maxLargeReads {
-			t.Errorf("%d bodies are read at once, want %d", n, maxLargeReads)
-		}
-
-		time.Sleep(maxReadTurn)
-		synctest.Wait()
-		if n := stalled.Load(); n != maxLargeReads+1 {
-			t.Errorf("stalled clients still hold up another: %d bodies are being read", n)
-		}
-
-		close(resume)
-		all.Wait()
-	})
 }

@@ -46,6 +46,7 @@ var ordinaryBodies = []bodyShape{
 var costlyBodies = []bodyShape{
 	{"Query/large numbers", jsonType, Query("order"), `{"order":[`, "1e308,", "0]}"},
 	{"Query/equal numbers", jsonType, Query("order"), `{"order":[`, "42,", "42]}"},
+	{"Query/two spellings", jsonType, Query("order"), `{"order":[`, "1e308,1E308,", "0]}"},
 	{"Query/different numbers", jsonType, Query("order"), `{"order":[`, "%de300,", "0]}"},
 	{"Query/repeated member", jsonType, Query("order"), `{`, `"order":1e308,`, `"x":0}`},
 	{"Query/YAML", "application/yaml", Query("order"), "", "A", ""},
@@ -88,7 +89,7 @@ func (c bodyShape) readKey(body string) error {
 	var res reservation
 	defer res.release()
 	s := withMaxBody(int64(len(body)))
-	_, err := s.readRequest(r, keyReader(func() (string, error) { return c.key(r) }), &res)
+	_, err := s.readRequest(nil, r, keyReader(func() (string, error) { return c.key(r) }), &res)
 	return err
 }
 

@@ -36,7 +36,7 @@ type bodyLimitDetector interface {
 
 // readRequest reads the key and the fingerprint of r, and reserves the body's share of the budget in
 // res. The caller must release res when the request has finished waiting, also after an error.
-func (s *Settings) readRequest(r *http.Request, x RequestReader, res *reservation) (admit.Request, error) {
+func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader, res *reservation) (admit.Request, error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return s.identify(r, x, func() {})
 	}
@@ -44,7 +44,7 @@ func (s *Settings) readRequest(r *http.Request, x RequestReader, res *reservatio
 	// A user's function may replace or wrap r.Body, so the scope is renewed after each has run.
 	enterScope := func() {
 		if r.Body != nil {
-			r.Body = &bodyScope{ReadCloser: *bodySlot(r), limit: s.MaxBody}
+			r.Body = &bodyScope{ReadCloser: *bodySlot(r), limit: s.MaxBody, writer: w}
 		}
 	}
 	defer func() { r.Body = *bodySlot(r) }()

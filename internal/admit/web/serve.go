@@ -74,7 +74,7 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 	var res reservation
 	defer res.release()
 
-	request, err := s.readRequest(r, x, &res)
+	request, err := s.readRequest(w, r, x, &res)
 	if err == nil && request.Key != "" {
 		request.Operation, err = s.operation(r, route)
 	}
@@ -105,7 +105,7 @@ func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Excha
 	if ctx != r.Context() {
 		var done func()
 		inner = r.WithContext(ctx)
-		inner.Body, done = limitReadRate(w, r)
+		inner.Body, done = limitReadRate(w, r, initialReadCredit)
 		defer done()
 	}
 

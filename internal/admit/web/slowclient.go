@@ -10,18 +10,19 @@ import (
 // A client starts with 5s of credit and earns a second for every 240 bytes that it sends, which is
 // the default of ASP.NET Core's server (MinRequestBodyDataRate). The credit is capped, because a
 // large body would otherwise buy hours of silence. Only time spent waiting for the client counts.
+// A body that is buffered before the lock delays nobody else, so it starts with the maximum.
 const (
 	initialReadCredit = 5 * time.Second
 	maxReadCredit     = 30 * time.Second
 	minBytesPerSecond = 240
 )
 
-// limitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock
-// by sending slowly. The caller must call done before it returns to the server.
+// limitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock or a
+// buffer by sending slowly. The caller must call done before it returns to the server.
 //
 // The body is returned as it is if it is already buffered, or if the server has a ReadTimeout. A
 // negative ReadTimeout turns the limit off.
-func limitReadRate(w http.ResponseWriter, r *http.Request) (body io.ReadCloser, done func()) {
+func limitReadRate(w http.ResponseWriter, r *http.Request, credit time.Duration) (body io.ReadCloser, done func()) {
 	isOnConnection := r.Body != nil && r.Body != http.NoBody && given(r) == nil
 	if !isOnConnection {
 		return r.Body, func() {}
@@ -30,7 +31,7 @@ func limitReadRate(w http.ResponseWriter, r *http.Request) (body io.ReadCloser, 
 		return r.Body, func() {}
 	}
 
-	limited := &minRateBody{ReadCloser: r.Body, connection: http.NewResponseController(w), credit: initialReadCredit}
+	limited := &minRateBody{ReadCloser: r.Body, connection: http.NewResponseController(w), credit: credit}
 	return limited, limited.finish
 }
 

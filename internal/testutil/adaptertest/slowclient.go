@@ -22,6 +22,7 @@ func RunSlow(t *testing.T, h HTTP) {
 	t.Run("silent", func(t *testing.T) { silentClient(t, h) })
 	t.Run("slow", func(t *testing.T) { slowClient(t, h) })
 	t.Run("pause before the lock", func(t *testing.T) { pauseBeforeTheLock(t, h) })
+	t.Run("silent before the lock", func(t *testing.T) { silentBeforeTheLock(t, h) })
 	t.Run("silent after much", func(t *testing.T) { silentAfterLargeBody(t, h) })
 	t.Run("not reading", func(t *testing.T) { clientDoesNotRead(t, h) })
 }
@@ -171,7 +172,7 @@ func slowClient(t *testing.T, h HTTP) {
 	}
 }
 
-// While a body is buffered no lock is held, so only the server's own limit applies.
+// While a body is buffered no lock is held, so the client may pause for longer.
 func pauseBeforeTheLock(t *testing.T, h HTTP) {
 	for _, path := range []string{"/o/42", "/replay/42"} {
 		for _, http2 := range []bool{false, true} {
@@ -197,6 +198,36 @@ func pauseBeforeTheLock(t *testing.T, h HTTP) {
 				defer func() { _ = res.Body.Close() }()
 				if got, _ := io.ReadAll(res.Body); string(got) != "{}" {
 					t.Errorf("%s, HTTP/2 %v: %d %s", path, http2, res.StatusCode, got)
+				}
+			})
+		}
+	}
+}
+
+// A body that never arrives must not keep its buffer, and its share of the budget, for ever.
+func silentBeforeTheLock(t *testing.T, h HTTP) {
+	for _, path := range []string{"/o/42", "/replay/42"} {
+		for _, http2 := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				client := serveInMemory(t, h, &http.Server{}, http2, func(http.ResponseWriter, *http.Request) {})
+				body, send := io.Pipe()
+				defer func() { _ = send.Close() }()
+				go func() { _, _ = io.WriteString(send, "{}") }()
+				defer time.AfterFunc(31*time.Second, func() { _ = send.Close() }).Stop()
+
+				r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://shop"+path, body)
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.ContentLength = 1 << 20
+
+				res, err := client.Do(r)
+				if err != nil {
+					t.Fatalf("%s, HTTP/2 %v: no response after 31 s: %v", path, http2, err)
+				}
+				_ = res.Body.Close()
+				if res.StatusCode != http.StatusRequestTimeout {
+					t.Errorf("%s, HTTP/2 %v: %d, want 408", path, http2, res.StatusCode)
 				}
 			})
 		}
