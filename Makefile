@@ -51,8 +51,16 @@ help: ## List the targets
 test: ## Run the library's tests with the race detector; installs Redis and PostgreSQL if they are missing
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	$(MAKE) servers & go build work && wait $$!
-	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_REQUIRE_PROMTOOL=$(CI) LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) \
-		go test -p 7 -vet=off -count=1 $(LIBRARY_PACKAGES)
+	LATCHKIT_REQUIRE_REDIS=1 $(MAKE) -k -j2 test-transport test-others
+
+# A process that gets no CPU for a second takes a healthy Redis for a dead one, and the tests of the
+# transport never accept that. So whatever runs beside them has a lower priority.
+.PHONY: test-transport test-others
+test-transport:
+	go test -vet=off -count=1 ./core/internal/redisconn
+test-others:
+	LATCHKIT_REQUIRE_PROMTOOL=$(CI) LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) \
+		nice go test -p 6 -vet=off -count=1 $$(echo "$(LIBRARY_PACKAGES)" | grep -v '/redisconn$$')
 
 # go test hides the output of a package that passes, including its reasons for skipping.
 .PHONY: test-repo
@@ -112,9 +120,9 @@ oldest-build:
 oldest-store: oldest-build
 	GOWORK=off go test -vet=off ./core/internal/redisconn ./core/internal/redisstore -run '^Test(Conformance_(Server|Cluster)$$|Network_LostReplies|Hooks_|WriteCount_|Client_|Check_)'
 oldest-adapters: oldest-build
-	GOWORK=off go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./internal/admit/rpc ./otellock
+	GOWORK=off nice go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./internal/admit/rpc ./otellock
 $(NESTED:%=oldest-%): oldest-%: oldest-build
-	cd $* && GOWORK=off go test -vet=off ./...
+	cd $* && GOWORK=off nice go test -vet=off ./...
 
 .PHONY: oldest-redis
 oldest-redis: servers ## Run all tests of the Redis backends with the oldest go-redis
