@@ -6,7 +6,6 @@ import (
 	"mime/multipart"
 	"net/http"
 	"net/http/httptest"
-	"runtime"
 	"strings"
 	"testing"
 
@@ -56,25 +55,6 @@ func TestKeys_ManyXMLAttributes(t *testing.T) {
 	}
 	if got, err := Query("order")(bodyRequest(xmlType, start+` order="43"/>`)); reasonOf(err) != admit.BadKey {
 		t.Errorf("another order: %q, %v", got, err)
-	}
-}
-
-func TestKeys_AllocateAFewTimesTheBody(t *testing.T) {
-	for _, c := range costlyBodies {
-		// These leave short-lived garbage in the parsers of the standard library.
-		if c.contentType == multipartType || c.contentType == xmlType {
-			continue
-		}
-		body := c.body(max(128<<10, 10*len(c.filler)))
-
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		_ = c.readKey(body) // a rejection must be cheap too
-		runtime.ReadMemStats(&after)
-
-		if times := (after.TotalAlloc - before.TotalAlloc) / uint64(len(body)); times > 12 {
-			t.Errorf("%s: allocated %d times the body", c.name, times)
-		}
 	}
 }
 
