@@ -33,8 +33,11 @@ LIBRARY_PACKAGES := $$(go list -e work | grep -v $(foreach dir,$(REPO_PACKAGES) 
 CHECKS := ci test test-repo conformance lint vet oldest oldest-redis newest
 BUILD_FLAGS := -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
 # The Lua interpreter of the embedded Redis and SQLite are not instrumented for races. That would make
-# them several times slower, and they run none of latchkit's Go code.
+# them several times slower, and they run none of latchkit's Go code. From Go 1.27 on they must be,
+# because the race detector would miss their allocations and report false races.
+ifneq ($(filter go1.25% go1.26%,$(shell go env GOVERSION)),)
 BUILD_FLAGS += $(foreach module,github.com/yuin/gopher-lua modernc.org,'-gcflags=$(module)/...=-l -dwarf=false -race=false')
+endif
 USER_FLAGS := $(shell go env GOFLAGS)
 $(CHECKS): export GOFLAGS := $(if $(findstring nomsgpack,$(USER_FLAGS)),$(USER_FLAGS),$(USER_FLAGS) $(BUILD_FLAGS))
 $(CHECKS): export GOGC := 400
