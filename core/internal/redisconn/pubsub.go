@@ -99,19 +99,17 @@ func (w *watcher) connectLocked() {
 // dropClosed forgets sub if its client was closed, which a wrapper does when it has a new one.
 // Watchers poll until the next one has subscribed again.
 func (w *watcher) dropClosed(sub *redis.PubSub) {
+	// Both change before any watcher is woken, and before the next one can subscribe.
 	w.mu.Lock()
 	isCurrent := w.sub == sub
-	w.mu.Unlock()
-	if !isCurrent {
-		return
-	}
-
-	// In this order, so that a new subscription is not marked as refused.
-	w.noteRefusal()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.sub == sub {
+	if isCurrent {
 		w.sub = nil
+		w.refused.Store(true)
+	}
+	w.mu.Unlock()
+
+	if isCurrent {
+		w.wakeAll()
 	}
 }
 
@@ -212,10 +210,12 @@ func (w *watcher) dispatch(msg any) {
 // noteRefusal wakes all watchers the first time the server refuses. Their next attempt then learns
 // that it has to poll.
 func (w *watcher) noteRefusal() {
-	if w.refused.Swap(true) {
-		return
+	if !w.refused.Swap(true) {
+		w.wakeAll()
 	}
+}
 
+func (w *watcher) wakeAll() {
 	var wakes []*func(string)
 	w.mu.Lock()
 	for _, ch := range w.channels {
