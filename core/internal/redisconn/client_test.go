@@ -222,13 +222,26 @@ func TestClient_ReplacedInsideWrapper(t *testing.T) {
 				turns := watch(t, store, h.Key)
 
 				replace()
-				awaitTurn(t, turns, "") // its subscription has ended
+				awaitTurn(t, turns, "") // its connection has ended
 				mustStillHold(t, errorOf(store.Extend(t.Context(), h)))
 				wantExcluded(t, errorOf(idle.Acquire(t.Context(), hold(t.Name()))))
 
-				// The next watcher subscribes again, for the earlier one too.
-				watch(t, store, driver.Key{Name: "other"})
-				eventually(t, "a new subscription", func() bool { return len(turns) > 0 })
+				// A later watcher subscribes again, for the earlier one too. That need not be the very next
+				// one, because go-redis may reconnect to a node that the Cluster client has not closed yet.
+				waiter := waiting(hold(t.Name()))
+				eventually(t, "a release wakes the earlier watcher", func() bool {
+					watch(t, store, driver.Key{Name: driver.NewOwner()})
+					wantExcluded(t, errorOf(idle.Acquire(t.Context(), waiter)))
+					mustStillHold(t, release(store, h))
+					h = acquire(t, store, hold(t.Name()))
+
+					for len(turns) > 0 {
+						if <-turns == waiter.Turn {
+							return true
+						}
+					}
+					return false
+				})
 
 				mustStillHold(t, release(store, h))
 				next := acquire(t, store, hold(t.Name()))
