@@ -57,7 +57,7 @@ func (rt *Router) diagnose(r *Request, err error) (outage bool, hint string) {
 		result.hint = "the server is up: check the client's pool, credentials and network path"
 		if r.server.health.master != nil {
 			// A wrapped client retries READONLY by itself, which can take all the time.
-			result.hint += ", and that neither ReadOnly nor ReplicaOnly is set"
+			result.hint += ", and do not set ReadOnly or ReplicaOnly"
 		}
 	}
 	return result.state == stateDown, result.hint
