@@ -94,8 +94,12 @@ func cluster(t *testing.T) newBackend {
 	}
 }
 
+// flushed empties the server of rdb for one subtest, and closes rdb when that ends. Otherwise a
+// RedLock that is still calling a slow node would take the next flush for a loss of data, and
+// quarantine the nodes of the next subtest.
 func flushed(t *testing.T, rdb *redis.Client) *redis.Client {
 	t.Helper()
+	t.Cleanup(func() { _ = rdb.Close() })
 	if err := rdb.FlushAll(t.Context()).Err(); err != nil {
 		t.Fatal(err)
 	}
