@@ -95,7 +95,8 @@ func WithMaxBody(n int64) Option {
 	return func(m *middleware) { m.MaxBody = n }
 }
 
-// WithSkipper lets requests for which skip returns true pass without a lock.
+// WithSkipper lets requests for which skip returns true pass without a lock. On a group or the app,
+// c.Params does not have the route's parameters yet, so decide by c.Path.
 func WithSkipper(skip func(fiber.Ctx) bool) Option {
 	admit.RequireFunc("WithSkipper", skip)
 	return func(m *middleware) { m.skip = skip }
