@@ -363,21 +363,27 @@ func doneOutlastsLoss(t *testing.T, c Contract) {
 	}
 }
 
+// The marks are not the adapter's own, because its framework may have reused its context by then.
 func lateMarkDoesNothing(t *testing.T, c Contract) {
-	contexts := make(chan context.Context, 2)
+	var latest atomic.Pointer[context.Context]
+	markLatestCall := func() {
+		if ctx := latest.Load(); ctx != nil {
+			admit.MarkDone(*ctx)
+		}
+	}
+
 	call := c.Serve(t, Service{Options: Options{Locker: c.locks(t), Replay: keep, Acquire: waitForFirst},
 		Handle: func(ctx context.Context, _ string) error {
-			contexts <- ctx
+			markLatestCall() // the previous call's mark arrives while this one runs
+			latest.Store(&ctx)
 			return ErrFailed
 		}})
 
-	// The third call shows that the first mark has not reached the second call either.
+	// The third call shows that the marks of the first have not reached the second either.
 	for range 3 {
 		if result := call(t.Context(), "pay", "42"); !result.Failed {
 			t.Fatalf("%+v, want the handler's failure", result)
 		}
-
-		// Not the adapter's own mark, whose framework may have reused its context by now.
-		admit.MarkDone(<-contexts)
+		markLatestCall()
 	}
 }
