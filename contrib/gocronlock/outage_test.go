@@ -58,8 +58,11 @@ func TestElector_LeaseLostDuringALongRun(t *testing.T) {
 func TestElector_MaxHoldKeepsTheKeyForARun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := locktest.New(t)
-		beginRun(t, gocronlock.NewElector(t.Context(), locks, "leader", core.WithMaxHold(time.Second)), "long job")
-		standby := gocronlock.NewElector(t.Context(), locks, "leader")
+		elector := gocronlock.NewElector(t.Context(), locks, "leader", core.WithMaxHold(time.Second))
+		beginRun(t, elector, "long job")
+		ctx, stopStandby := context.WithCancel(t.Context())
+		defer stopStandby()
+		standby := gocronlock.NewElector(ctx, locks, "leader")
 
 		time.Sleep(core.DefaultTTL / 2)
 		if err := standby.IsLeader(t.Context()); !errors.Is(err, gocronlock.ErrNotLeader) {
@@ -67,6 +70,11 @@ func TestElector_MaxHoldKeepsTheKeyForARun(t *testing.T) {
 		}
 		time.Sleep(core.DefaultTTL)
 		beginRun(t, standby, "short job")()
+
+		// The first leader has rejoined the election, although its run has not ended.
+		stopStandby()
+		synctest.Wait()
+		beginRun(t, elector, "short job")()
 	})
 }
 
