@@ -431,9 +431,10 @@ func TestWait_ShorterThanTheYieldStillAttempts(t *testing.T) {
 // The backend reports a waiter, but its wake-up names one of this process.
 func TestRelease_DoesNotYieldToALocalWaiter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
+		const ttl = 500 * time.Millisecond // shorter than any poll interval
 		store := core.Local()
 		locks := newLocks(t, store)
-		_, err := store.Acquire(t.Context(), driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), TTL: time.Second})
+		_, err := store.Acquire(t.Context(), driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), TTL: ttl})
 		must(t, err)
 		served := make(chan time.Time, 1)
 		go func() {
@@ -441,7 +442,7 @@ func TestRelease_DoesNotYieldToALocalWaiter(t *testing.T) {
 			served <- time.Now()
 			release(t, next)
 		}()
-		time.Sleep(time.Second)
+		time.Sleep(ttl)
 		lease := acquire(t, locks, "k") // before the waiter polls
 		time.Sleep(10 * time.Millisecond)
 		released := time.Now()

@@ -232,6 +232,18 @@ func (s slowRelease) Release(ctx context.Context, h driver.Hold, after driver.Af
 	return s.Node.Release(ctx, h, after)
 }
 
+// holdWithFreeSlot returns a hold of "k" that wins tie-breaks, and whose release overwrites no other
+// in r.ended.
+func holdWithFreeSlot(r *RedLock) driver.Hold {
+	for {
+		h := hold("k")
+		h.Owner = "f" + h.Owner[1:]
+		if slot, _ := r.ended.slot(withSignature(h).Note); slot.Load() == 0 {
+			return h
+		}
+	}
+}
+
 // Two released holds linger at one node each. Nobody holds the key, so a caller must get it even
 // though it loses the tie-break.
 func TestAcquire_NotRefusedByOwnPendingReleases(t *testing.T) {
@@ -244,8 +256,7 @@ func TestAcquire_NotRefusedByOwnPendingReleases(t *testing.T) {
 		r := newEnrolled(t, nodes)
 
 		for i := range slow {
-			h := hold("k")
-			h.Owner = "f" + h.Owner[1:]
+			h := holdWithFreeSlot(r)
 			if _, err := nodes[i].Acquire(t.Context(), withSignature(h)); err != nil {
 				t.Fatal(err)
 			}
