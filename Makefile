@@ -16,7 +16,9 @@ LATCHKIT_DATABASES ?= postgres
 NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
 
 # The packages whose behaviour depends on the version of go-redis.
-REDIS_PACKAGES := ./core/internal/redisconn ./core/internal/redisstore ./core/internal/redlock ./fallback
+TRANSPORT_PACKAGE := ./core/internal/redisconn
+BACKEND_PACKAGES := ./core/internal/redisstore ./core/internal/redlock ./fallback
+REDIS_PACKAGES := $(TRANSPORT_PACKAGE) $(BACKEND_PACKAGES)
 
 # The adapters, and the packages that they share.
 ADAPTER_PACKAGES := ./echolock ./ginlock ./grpclock ./httplock ./internal/admit/...
@@ -57,7 +59,7 @@ test: ## Run the library's tests with the race detector; installs Redis and Post
 	LATCHKIT_REQUIRE_REDIS=1 $(MAKE) -k -j2 test-transport test-others
 
 # A process that gets no CPU for a second takes a healthy Redis for a dead one, and the tests of the
-# transport never accept that. So whatever runs beside them has a lower priority.
+# transport never accept that. So they run alone, or whatever runs beside them has a lower priority.
 .PHONY: test-transport test-others
 test-transport:
 	go test -vet=off -count=1 ./core/internal/redisconn
@@ -129,7 +131,8 @@ $(NESTED:%=oldest-%): oldest-%: oldest-build
 
 .PHONY: oldest-redis
 oldest-redis: servers ## Run all tests of the Redis backends with the oldest go-redis
-	GOWORK=off go test -vet=off -parallel 8 $(REDIS_PACKAGES)
+	GOWORK=off go test -vet=off -parallel 8 $(TRANSPORT_PACKAGE)
+	GOWORK=off go test -vet=off -parallel 8 $(BACKEND_PACKAGES)
 	GOWORK=off GORACE= go test -vet=off ./core/internal/redisconn -run '^TestClient_FirstConcurrentCallsOnCluster$$'
 
 # These versions need Go 1.26, so they have mod files of their own instead of being in the workspace.
@@ -137,7 +140,8 @@ NEWEST_GO_REDIS := -tags=nomsgpack,goredis_newest -modfile internal/tools/go-red
 .PHONY: newest
 newest: servers ## Test with the newest versions of dependencies that need a newer Go
 ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
-	GOWORK=off go test -vet=off -parallel 8 $(NEWEST_GO_REDIS) $(REDIS_PACKAGES)
+	GOWORK=off go test -vet=off -parallel 8 $(NEWEST_GO_REDIS) $(TRANSPORT_PACKAGE)
+	GOWORK=off go test -vet=off -parallel 8 $(NEWEST_GO_REDIS) $(BACKEND_PACKAGES)
 	cd contrib/connectlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/connect-newest.mod .
 	cd contrib/fiberlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/fiber-newest.mod .
 else

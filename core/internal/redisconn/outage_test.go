@@ -2,6 +2,7 @@ package redisconn_test
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
@@ -81,7 +82,8 @@ func TestNoOutage_WrongSetup(t *testing.T) {
 	set := redistest.StartSentinel(t, 1, 1)
 	noEval := redistest.Start(t, redistest.WithArgs("--rename-command", "EVAL", ""))
 	anonymous, distrustful := cert.Config(), cert.Config()
-	anonymous.Certificates, distrustful.RootCAs = nil, nil
+	anonymous.Certificates = nil
+	distrustful.RootCAs = x509.NewCertPool() // nil would load the system's roots within the handshake's timeout
 
 	tests := timedTests{}
 	for name, c := range map[string]struct {
