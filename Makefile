@@ -1,6 +1,9 @@
-# Run `make help` for the list of targets. A comment that begins with ## describes its target there.
+# Run `make` for the list of targets. A comment that begins with ## describes its target there.
 
-.DEFAULT_GOAL := test
+.DEFAULT_GOAL := help
+
+# The list of targets begins with these.
+DAILY_TARGETS := quick test test-repo lint ci
 
 FUZZTIME ?= 30s
 ROUNDS ?= 5
@@ -9,8 +12,10 @@ SOAK ?= 5m
 STORM ?= 40s
 SIM ?= 1m
 
-# The databases on which the tests of sqllock must run. SQLite always runs.
-LATCHKIT_DATABASES ?= postgres
+# A test uses a server only if the run has named it, and skips otherwise. The target servers installs
+# the named ones. SQLite always runs.
+export LATCHKIT_REQUIRE_REDIS ?= 1
+export LATCHKIT_DATABASES ?= postgres
 
 # The published modules other than the root.
 NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
@@ -32,7 +37,7 @@ LIBRARY_PACKAGES := $$(go list -e work | grep -v $(foreach dir,$(REPO_PACKAGES) 
 # The checks share their build flags, so that each package is compiled once. Inlining and DWARF are
 # off because they are two fifths of the compiler's work, and gin's MessagePack support because it
 # takes as long to compile as go-redis. Fewer garbage collections save another sixth.
-CHECKS := ci test test-repo conformance lint vet oldest oldest-redis newest
+CHECKS := test test-mariadb test-extras test-repo conformance lint vet oldest oldest-redis newest
 BUILD_FLAGS := -race '-gcflags=all=-l -dwarf=false' -tags=nomsgpack
 # The Lua interpreter of the embedded Redis and SQLite are not instrumented for races. That would make
 # them several times slower, and they run none of latchkit's Go code. From Go 1.27 on they must be,
@@ -47,16 +52,20 @@ $(CHECKS): export GOMEMLIMIT := 3GiB
 
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@echo 'Every day:'
+	@for target in $(DAILY_TARGETS); do grep "^$$target:.*## " $(MAKEFILE_LIST); done | $(FORMAT_HELP)
+	@echo 'Others:'
+	@grep '^[a-z-]*:.*## ' $(MAKEFILE_LIST) | grep -v $(DAILY_TARGETS:%=-e '^%:') | $(FORMAT_HELP)
+FORMAT_HELP := awk -F ':.*\#\# ' '{ printf "  %-14s %s\n", $$1, $$2 }'
 
 # The servers are installed while Go compiles, which needs only the C compiler.
 # -count=1: Go's test cache does not notice a change to the documentation or to another module.
 # -p 7: most packages wait more than they compute.
 .PHONY: test
-test: ## Run the library's tests with the race detector; installs Redis and PostgreSQL if they are missing
+test: ## Run the library's tests with the race detector; installs Redis, PostgreSQL and a C compiler if they are missing
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	$(MAKE) servers & go build work && wait $$!
-	LATCHKIT_REQUIRE_REDIS=1 $(MAKE) -k -j2 test-transport test-others
+	$(MAKE) -k -j2 test-transport test-others
 
 # A process that gets no CPU for a second takes a healthy Redis for a dead one, and the tests of the
 # transport never accept that. So they run alone, or whatever runs beside them has a lower priority.
@@ -64,13 +73,24 @@ test: ## Run the library's tests with the race detector; installs Redis and Post
 test-transport:
 	go test -vet=off -count=1 ./core/internal/redisconn
 test-others:
-	LATCHKIT_REQUIRE_PROMTOOL=$(CI) LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) \
-		nice go test -p 6 -vet=off -count=1 $$(echo "$(LIBRARY_PACKAGES)" | grep -v '/redisconn$$')
+	nice go test -p 6 -vet=off -count=1 $$(echo "$(LIBRARY_PACKAGES)" | grep -v '/redisconn$$')
+
+.PHONY: test-mariadb
+test-mariadb: export LATCHKIT_DATABASES := mariadb
+test-mariadb: ## Test sqllock on MariaDB, which it installs
+	$(MAKE) servers
+	go test -vet=off -count=1 ./tests/sqllock
+
+.PHONY: test-extras
+test-extras: servers ## Run the tests that need Prometheus' promtool or libfaketime, which it installs
+	internal/tools/install-extras.sh promtool faketime
+	LATCHKIT_REQUIRE_PROMTOOL=1 go test -vet=off -count=1 ./tests/otellock
+	LATCHKIT_REQUIRE_FAKETIME=1 go test -vet=off -count=1 ./internal/testutil/redistest ./core/internal/redisstore
 
 # go test hides the output of a package that passes, including its reasons for skipping.
 .PHONY: test-repo
 test-repo: servers ## Check the documentation, the compatibility with earlier releases, and that nothing is upgraded
-	LATCHKIT_REQUIRE_REDIS=1 LATCHKIT_DATABASES=$(LATCHKIT_DATABASES) go test -p 3 -vet=off -count=1 $(REPO_PACKAGES:%=./%)
+	go test -p 3 -vet=off -count=1 $(REPO_PACKAGES:%=./%)
 	@git cat-file -e '95b3d6e^{commit}' 2>/dev/null || \
 		echo 'SKIPPED: tests/compat needs the git history; use a full clone, or run git fetch --unshallow' >&2
 
@@ -78,27 +98,27 @@ test-repo: servers ## Check the documentation, the compatibility with earlier re
 # which inlining can change.
 .PHONY: test-inlined
 test-inlined: servers ## Test the adapters with the compiler's default flags, as a service is built
-	LATCHKIT_REQUIRE_REDIS=1 GOFLAGS=-tags=nomsgpack go test -p 4 -vet=off -count=1 $(ADAPTER_PACKAGES) $(NESTED:%=./%/...)
+	GOFLAGS=-tags=nomsgpack go test -p 4 -vet=off -count=1 $(ADAPTER_PACKAGES) $(NESTED:%=./%/...)
 
 .PHONY: servers
 servers:
-	internal/tools/install-redis.sh
-	internal/tools/install-databases.sh $(LATCHKIT_DATABASES)
+	$(if $(filter 1,$(LATCHKIT_REQUIRE_REDIS)),internal/tools/install-redis.sh)
+	$(if $(LATCHKIT_DATABASES),internal/tools/install-databases.sh $(LATCHKIT_DATABASES))
 
+# PKG is matched against the import paths of all modules, so PKG=otellock includes tests/otellock.
 .PHONY: quick
-quick: ## Run the library's tests without the race detector; skips those whose server is not installed
-	go test -count=1 $(LIBRARY_PACKAGES)
+quick: servers ## Run the library's tests without the race detector; PKG=regexp selects packages, and RUN=regexp tests
+	@packages=$(if $(PKG),$$(go list -e work | grep -E -e '$(value PKG)'),$(LIBRARY_PACKAGES)) || \
+		{ echo 'make quick: no import path matches PKG' >&2; exit 1; }; \
+		go test -count=1 -run '$(value RUN)' $$packages
 
 .PHONY: ci
-ci: ## Run what CI runs: test with MariaDB too, test-repo, test-inlined, oldest, conformance, oldest-redis, newest, vet and lint
-	$(MAKE) test LATCHKIT_DATABASES=postgres,mariadb
-	$(MAKE) test-repo test-inlined
-	$(MAKE) -j3 oldest
-	$(MAKE) conformance oldest-redis newest vet lint
+ci: ## Run what CI runs: test, and then the other checks that .ci/run lists
+	.ci/run
 
 .PHONY: conformance
 conformance: servers ## Run the suite of core/locktest on every backend and topology
-	LATCHKIT_REQUIRE_REDIS=1 go test -count=1 -vet=off ./core/locktest -run '^TestRun$$' -parallel 9 -locktest.all
+	go test -count=1 -vet=off ./core/locktest -run '^TestRun$$' -parallel 9 -locktest.all
 
 # The pinned golangci-lint cannot read the standard library of a newer Go.
 .PHONY: lint
@@ -120,7 +140,7 @@ vet: ## Run go vet on all modules, and check the formatting
 .PHONY: oldest oldest-build oldest-store oldest-adapters $(NESTED:%=oldest-%)
 oldest-store oldest-redis: export GORACE := report_bugs=0
 oldest: oldest-store oldest-adapters $(NESTED:%=oldest-%) ## Test the published modules with the oldest versions of their dependencies
-oldest-build:
+oldest-build: servers
 	GOWORK=off go build ./...
 oldest-store: oldest-build
 	GOWORK=off go test -vet=off ./core/internal/redisconn ./core/internal/redisstore -run '^Test(Conformance_(Server|Cluster)$$|Network_LostReplies|Hooks_|WriteCount_|Client_|Check_)'
@@ -149,22 +169,27 @@ else
 endif
 
 .PHONY: test-servers
-test-servers: ## Test on other versions of Redis and Valkey, the newest go-redis on Redis 8, and PgBouncer
+test-servers: servers ## Test on other versions of Redis and Valkey, the newest go-redis on Redis 8, and test-postgres
 	internal/tools/test-servers.sh
 ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
 	GOWORK=off LATCHKIT_SERVERS=8.8.0:redis internal/tools/test-servers.sh $(NEWEST_GO_REDIS) $(REDIS_PACKAGES)
 else
 	@echo 'SKIPPED: the newest go-redis needs Go 1.26' >&2
 endif
-	internal/tools/install-databases.sh postgres pgbouncer
-	LATCHKIT_DATABASES=pgbouncer go test -count=1 ./tests/sqllock
+	$(MAKE) test-postgres
+
+.PHONY: test-postgres
+test-postgres: ## Test pglock and sqllock behind PgBouncer, and on the newest PostgreSQL
+	$(MAKE) servers LATCHKIT_DATABASES=postgres,pgbouncer
+	LATCHKIT_DATABASES=pgbouncer go test -count=1 ./tests/pglock ./tests/sqllock
+	LATCHKIT_DATABASES=postgres internal/tools/with-newest-postgres.sh go test -count=1 ./tests/pglock ./tests/sqllock
 
 .PHONY: test-clients
 test-clients: servers ## Test every combination of go-redis client type and options; takes about 3 minutes
 	go test ./core/internal/redisconn -run '^TestClientMatrix$$' -count=1 -timeout 15m -matrix.full
 
 .PHONY: test-ui
-test-ui: ## Test the debug page in Chromium, which it installs; screenshots go to httplock/_artifacts
+test-ui: servers ## Test the debug page in Chromium, which it installs; screenshots go to httplock/_artifacts
 	internal/tools/install-chromium.sh
 	mkdir -p httplock/_artifacts
 	LATCHKIT_UI=$(CURDIR)/httplock/_artifacts go test -count=1 -run InABrowser ./httplock
@@ -174,7 +199,7 @@ pictures: test-ui ## Update the screenshots in docs/images
 	install -m644 httplock/_artifacts/locks-*.png docs/images
 
 .PHONY: fuzz
-fuzz: ## Run each fuzz target for FUZZTIME (30s)
+fuzz: servers ## Run each fuzz target for FUZZTIME (30s)
 	internal/tools/fuzz.sh $(FUZZTIME)
 
 .PHONY: bench
@@ -187,12 +212,13 @@ model: ## Explore the models of RedLock; takes minutes and several GB
 	go test ./tests/model -count=1 -v -timeout 1h -long
 
 .PHONY: chaos
-chaos: ## Inject random faults into real servers for CHAOS (30m); SEED repeats a run
-	go test ./tests/chaos -run '^TestChaos$$' -timeout 0 -v -chaos.duration $(CHAOS) -chaos.seed $(or $(SEED),0) -chaos.table $(CURDIR)/chaos.md
+chaos: servers ## Inject random faults into real servers for CHAOS (30m); SEED repeats a run
+	internal/tools/install-extras.sh faketime
+	LATCHKIT_REQUIRE_FAKETIME=1 go test ./tests/chaos -run '^TestChaos$$' -timeout 0 -v -chaos.duration $(CHAOS) -chaos.seed $(or $(SEED),0) -chaos.table $(CURDIR)/chaos.md
 	cat chaos.md
 
 .PHONY: soak
-soak: ## Hold 100,000 leases under load for SOAK (5m)
+soak: servers ## Hold 100,000 leases under load for SOAK (5m)
 	go test ./tests/load -timeout 0 -v -load.duration $(SOAK)
 
 .PHONY: storm

@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -32,10 +31,8 @@ func TestDemo_EmbeddedRedisAndSQLite(t *testing.T) {
 
 func TestDemo_RedisAndPostgres(t *testing.T) {
 	t.Parallel()
+	sqltest.Require(t, "postgres")
 	postgres, err := sqltest.StartPostgres(sqltest.PostgresOptions{})
-	if errors.Is(err, sqltest.ErrNotInstalled) && os.Getenv("LATCHKIT_DATABASES") == "" {
-		t.Skip(err)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Installs the database servers that the tests of sqllock start, if they are missing.
+# Installs the database servers that the tests start, if they are missing.
 #
 #   install-databases.sh [postgres] [mariadb] [pgbouncer]
 #
 # Without arguments it installs those in LATCHKIT_DATABASES (separated by commas), or PostgreSQL.
 # The tests start their own servers, so nothing is left running as a service.
 set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
 # Debian puts mariadbd and pgbouncer there, which is not on an ordinary user's PATH.
 PATH=$PATH:/usr/sbin
@@ -17,7 +18,6 @@ main() {
   done
   [ "${#missing[@]}" != 0 ] || return 0
 
-  echo "install-databases: installing ${missing[*]}" >&2
   if have apt-get; then
     install_with_apt "${missing[@]}"
   elif have brew; then
@@ -47,9 +47,8 @@ have_postgres() {
     compgen -G '/usr/local/opt/postgresql*/bin/initdb' >/dev/null
 }
 
-# install_with_apt keeps Debian from starting the services, now and at the next boot.
 install_with_apt() {
-  local policy=/usr/sbin/policy-rc.d name packages=()
+  local name packages=()
   for name in "$@"; do
     case $name in
       postgres) packages+=(postgresql) ;;
@@ -57,26 +56,7 @@ install_with_apt() {
       pgbouncer) packages+=(pgbouncer) ;;
     esac
   done
-
-  as_root apt-get update -qq
-  if [ ! -e "$policy" ]; then
-    as_root sh -c "printf '#!/bin/sh\nexit 101\n' >$policy && chmod 755 $policy"
-    trap "as_root rm -f $policy" EXIT
-  fi
-  as_root env DEBIAN_FRONTEND=noninteractive \
-    apt-get install -y -qq --no-install-recommends -o DPkg::Lock::Timeout=300 "${packages[@]}" >/dev/null
-
-  if have systemctl; then
-    for name in "${packages[@]}"; do
-      as_root systemctl disable --now "$name" >/dev/null 2>&1 || true
-    done
-  fi
-}
-
-have() { command -v "$1" >/dev/null 2>&1; }
-
-as_root() {
-  if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi
+  apt_install "${packages[@]}"
 }
 
 fail() {

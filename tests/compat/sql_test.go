@@ -3,10 +3,8 @@
 package compat
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -49,10 +47,8 @@ func TestSideBySide_SQL(t *testing.T) {
 func startPostgres(t *testing.T) request {
 	t.Helper()
 
+	sqltest.Require(t, "postgres")
 	server, err := sqltest.StartPostgres(sqltest.PostgresOptions{})
-	if errors.Is(err, sqltest.ErrNotInstalled) && os.Getenv("LATCHKIT_DATABASES") == "" {
-		t.Skip(err)
-	}
 	if err != nil {
 		t.Fatal(err)
 	}

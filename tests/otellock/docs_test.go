@@ -29,12 +29,12 @@ func TestRules_Promtool(t *testing.T) {
 
 func promtool(t *testing.T, args ...string) {
 	t.Helper()
+	if os.Getenv("LATCHKIT_REQUIRE_PROMTOOL") == "" {
+		t.Skip("needs promtool, and LATCHKIT_REQUIRE_PROMTOOL=1 is not set; `make test-extras` sets it")
+	}
 	tool, err := exec.LookPath("promtool")
 	if err != nil {
-		if os.Getenv("LATCHKIT_REQUIRE_PROMTOOL") != "" {
-			t.Fatal("there is no promtool: install Debian's package prometheus")
-		}
-		t.Skip("NOT TESTED: there is no promtool. Install Debian's package prometheus.")
+		t.Fatal("there is no promtool: install Debian's package prometheus")
 	}
 	if out, err := exec.Command(tool, args...).CombinedOutput(); err != nil {
 		t.Errorf("promtool %s: %v\n%s", strings.Join(args, " "), err, out)

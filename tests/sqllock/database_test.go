@@ -86,6 +86,10 @@ var databaseCount atomic.Int64
 
 func newDatabase(t *testing.T, engine string) *database {
 	t.Helper()
+	if engine != "sqlite" {
+		sqltest.Require(t, engine)
+	}
+
 	db := &database{t: t, engine: engine, dialect: sqllock.Postgres, driver: "pgx"}
 	name := fmt.Sprintf("test%d", databaseCount.Add(1))
 	postgresDSN := func(socket, settings string) string {

@@ -2,8 +2,8 @@
 
 // Package sqllock_test tests package sqllock on real databases, through their real drivers.
 //
-// SQLite always runs, and PostgreSQL if it is installed. LATCHKIT_DATABASES, such as
-// "postgres,mariadb,pgbouncer", names the servers to run on instead; a missing one is then a failure.
+// SQLite always runs. LATCHKIT_DATABASES, such as "postgres,mariadb,pgbouncer", names the servers to
+// run on as well; a missing one is then a failure.
 package sqllock_test
 
 import (
@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -65,10 +64,7 @@ func TestMain(m *testing.M) {
 
 // databaseNames returns the databases to test on.
 func databaseNames(t *testing.T) []string {
-	names := []string{"postgres"}
-	if listed := os.Getenv("LATCHKIT_DATABASES"); listed != "" {
-		names = strings.Split(listed, ",")
-	}
+	names := sqltest.Named()
 	for _, name := range names {
 		if clients[name] == nil {
 			t.Fatalf("LATCHKIT_DATABASES: unknown database %q: must be postgres, mariadb, pgbouncer or sqlite", name)
@@ -83,9 +79,6 @@ func databaseNames(t *testing.T) []string {
 func requireServer(t *testing.T, start func() (*sqltest.Server, error)) *sqltest.Server {
 	t.Helper()
 	server, err := start()
-	if errors.Is(err, sqltest.ErrNotInstalled) && os.Getenv("LATCHKIT_DATABASES") == "" {
-		t.Skip(err)
-	}
 	must(t, err)
 	return server
 }

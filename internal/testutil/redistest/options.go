@@ -29,7 +29,7 @@ func WithPersistence() Option {
 }
 
 // WithFaketime starts servers with a fake clock, such as "+1h", "-30s" or "x0.5". See
-// [Server.SetClock]. The test is skipped if libfaketime is missing.
+// [Server.SetClock]. The test is skipped unless LATCHKIT_REQUIRE_FAKETIME=1.
 func WithFaketime(spec string) Option {
 	return func(c *config) {
 		c.faketime = "wanted"
@@ -42,7 +42,7 @@ func WithBinary(path string) Option {
 	return func(c *config) { c.binary = path }
 }
 
-// configure applies the options, and skips the test if the machine lacks what they need.
+// configure applies the options, and skips the test unless the run has named what they need.
 func configure(t testing.TB, opts []Option) config {
 	t.Helper()
 	c := config{binary: os.Getenv("LATCHKIT_REDIS_SERVER")}

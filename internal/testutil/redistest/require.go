@@ -10,29 +10,33 @@ import (
 	"testing"
 )
 
-// requireServer returns the path of the server binary. Without one it skips the test, or fails it
-// if Redis is required.
+// requireServer returns the path of the server binary. It skips the test unless the run has named
+// Redis. What the machine has installed plays no part, so that it cannot hide a missing step of the
+// set-up.
 func requireServer(t testing.TB, binary string) string {
 	t.Helper()
+	if os.Getenv("LATCHKIT_REQUIRE_REDIS") != "1" {
+		skip(t, "needs Redis, and LATCHKIT_REQUIRE_REDIS=1 is not set; `make quick` and `make test` set it")
+	}
+
 	if binary == "" {
 		binary = "redis-server"
 	}
 	path, err := exec.LookPath(binary)
-	if err == nil {
-		return path
-	}
-	if os.Getenv("LATCHKIT_REQUIRE_REDIS") == "1" {
+	if err != nil {
 		t.Fatalf("LATCHKIT_REQUIRE_REDIS=1, and there is no Redis: %v", err)
 	}
-	skip(t, fmt.Sprintf("no Redis (%v); `make test` installs it", err))
-	return ""
+	return path
 }
 
-// requireFaketime returns the path of libfaketime, which is optional even if Redis is required.
+// requireFaketime returns the path of libfaketime, and skips the test unless the run has named it.
 // Servers built for another system bring their own allocator, with which libfaketime hangs or
 // crashes.
 func requireFaketime(t testing.TB) string {
 	t.Helper()
+	if os.Getenv("LATCHKIT_REQUIRE_FAKETIME") != "1" {
+		skip(t, "needs libfaketime, and LATCHKIT_REQUIRE_FAKETIME=1 is not set; `make test-extras` sets it")
+	}
 	if runtime.GOOS != "linux" {
 		skip(t, "a server's clock can be faked on Linux only")
 	}
@@ -49,7 +53,7 @@ func requireFaketime(t testing.TB) string {
 			return found[0]
 		}
 	}
-	skip(t, "no libfaketime; the package is called faketime or libfaketime")
+	t.Fatal("LATCHKIT_REQUIRE_FAKETIME=1, and there is no libfaketime; the package is called faketime or libfaketime")
 	return ""
 }
 

@@ -118,7 +118,7 @@ func (r *recorder) run(f func()) {
 }
 
 func TestBadArgumentsFailAtOnce(t *testing.T) {
-	redistest.Start(t) // skips where there is no Redis
+	redistest.Start(t) // skips unless the run has named Redis
 	r := &recorder{TB: t}
 	began := time.Now()
 	r.run(func() { redistest.Start(r, redistest.WithArgs("--no-such-directive", "1")) })
@@ -136,6 +136,24 @@ func TestWithoutRedis(t *testing.T) {
 		if r.fatal != want {
 			t.Errorf("LATCHKIT_REQUIRE_REDIS=%q: got %q, want %q", require, r.fatal, want)
 		}
+	}
+}
+
+func TestStart_SkipsAnInstalledServerThatIsNotNamed(t *testing.T) {
+	redistest.Start(t)
+
+	for variable, opts := range map[string][]redistest.Option{
+		"LATCHKIT_REQUIRE_REDIS":    nil,
+		"LATCHKIT_REQUIRE_FAKETIME": {redistest.WithFaketime("+0")},
+	} {
+		t.Run(variable, func(t *testing.T) {
+			t.Setenv(variable, "")
+			r := &recorder{TB: t}
+			r.run(func() { redistest.Start(r, opts...) })
+			if r.fatal != "skipped" {
+				t.Errorf("got %q, want a skip", r.fatal)
+			}
+		})
 	}
 }
 

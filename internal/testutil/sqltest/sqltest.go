@@ -1,6 +1,7 @@
 //go:build unix
 
 // Package sqltest starts real database servers for tests and benchmarks. It imports no driver.
+// A test calls [Require] before it starts or uses a server.
 //
 // A server keeps its files in a private temporary folder and listens on a Unix socket there. Under
 // root it runs as the user nobody, because PostgreSQL and PgBouncer refuse to run as root.

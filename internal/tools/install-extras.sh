@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Installs programs that only CI and the long tests need, if they are missing.
+#
+#   install-extras.sh [promtool] [faketime] [curl]
+#
+# promtool tests the alert rules, libfaketime changes a server's clock, and the tutorial uses curl.
+set -euo pipefail
+. "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
+
+fail() {
+  echo "install-extras: $1" >&2
+  exit 1
+}
+
+# Keep these places in step with internal/testutil/redistest. The tests use libfaketime only on Linux.
+have_faketime() {
+  [ "$(uname -s)" != Linux ] ||
+    compgen -G '/usr/lib*/faketime/libfaketime.so.1' >/dev/null ||
+    compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null ||
+    compgen -G '/usr/local/lib/faketime/libfaketime.so.1' >/dev/null
+}
+
+missing=()
+for name in "$@"; do
+  case $name in
+    promtool) have promtool || missing+=(prometheus) ;;
+    faketime) have_faketime || missing+=(libfaketime) ;;
+    curl) have curl || missing+=(curl) ;;
+    *) fail "unknown program $name: must be promtool, faketime or curl" ;;
+  esac
+done
+[ "${#missing[@]}" != 0 ] || exit 0
+
+if have apt-get; then
+  apt_install "${missing[@]}"
+elif have brew; then
+  brew install "${missing[@]}"
+else
+  fail "cannot install packages on this system. Please install: ${missing[*]}"
+fi
