@@ -133,7 +133,7 @@ func (f *fixture) awaitLease(d time.Duration, got <-chan *core.Lease) *core.Leas
 	}
 }
 
-// awaitWaiters waits until n engines wait for the key "k". It needs requireInspect.
+// awaitWaiters waits until n engines wait for the key "k". It needs a count of waiters.
 func (f *fixture) awaitWaiters(l *core.Locks, n int) {
 	f.Helper()
 	f.eventually("the waiters are known", func() bool {
@@ -175,17 +175,28 @@ func (f *fixture) supportedModes() map[string][]core.Option {
 	return supported
 }
 
-// requireInspect skips the test unless canInspect. Call it before anything is held.
-func (f *fixture) requireInspect() {
+// requireInspect skips the test unless the backend supports Inspect and ForceRelease. Call it before
+// anything is held.
+func (f *fixture) requireInspect() (countsWaiters bool) {
 	f.Helper()
-	if !f.canInspect() {
-		f.Skip("this backend does not support Inspect, or does not report waiters")
+	canInspect, countsWaiters := f.probeInspect()
+	if !canInspect {
+		f.Skip("this backend does not support Inspect")
+	}
+	return countsWaiters
+}
+
+// requireWaiterCount skips the test unless Inspect counts waiters. Call it before anything is held.
+func (f *fixture) requireWaiterCount() {
+	f.Helper()
+	if countsWaiters := f.requireInspect(); !countsWaiters {
+		f.Skip("this backend does not count waiters")
 	}
 }
 
-// canInspect reports whether the backend supports Inspect and reports waiters. An unavailable
-// backend is retried, and fails the test if it stays unavailable.
-func (f *fixture) canInspect() (can bool) {
+// probeInspect reports whether the backend supports Inspect, and whether it counts waiters. An
+// unavailable backend is retried, and fails the test if it stays unavailable.
+func (f *fixture) probeInspect() (canInspect, countsWaiters bool) {
 	f.Helper()
 	locks := f.engine()
 	f.eventually("the backend inspects a free key", func() bool {
@@ -193,10 +204,10 @@ func (f *fixture) canInspect() (can bool) {
 		if err != nil && !errors.Is(err, core.ErrInvalidOption) && !errors.Is(err, core.ErrUnavailable) {
 			f.Fatal(err)
 		}
-		can = err == nil && info.Waiters >= 0
+		canInspect, countsWaiters = err == nil, err == nil && info.Waiters >= 0
 		return !errors.Is(err, core.ErrUnavailable)
 	})
-	return can
+	return canInspect, countsWaiters
 }
 
 func (f *fixture) isFree(l core.Locker, key string) bool {

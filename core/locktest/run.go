@@ -10,7 +10,11 @@ import (
 // Run checks that an engine over a custom Backend keeps latchkit's guarantees. It calls newBackend
 // once for each subtest, which must return a Backend whose data no other test uses, and register
 // its cleanup with t. Two engines over that Backend stand for two processes. Subtests of lock modes
-// that the Backend rejects with [core.ErrInvalidOption] are skipped.
+// that the Backend rejects with [core.ErrInvalidOption] are skipped. Those of Inspect and
+// ForceRelease run if it is a driver.Inspector, whether or not it counts waiters.
+//
+// The suite injects no faults, so a Backend needs its own tests of the errors that it returns when
+// its server fails. Package [github.com/latchkit/latchkit/core/driver] states the rules.
 func Run(t *testing.T, newBackend func(t *testing.T) core.Backend) {
 	for _, c := range slices.Concat(basicCases, handOffCases, modeCases, featureCases) {
 		t.Run(c.name, func(t *testing.T) {

@@ -60,7 +60,7 @@ func testMaxHold(f *fixture) {
 func testCooldownInEveryMode(f *fixture) {
 	one, two := f.engine(), f.engine()
 	supported := f.supportedModes()
-	canInspect := f.canInspect()
+	canInspect, _ := f.probeInspect()
 	for name, opts := range supported {
 		const cooldown = 2 * time.Second
 		lease := f.acquire(one, name, append(opts, core.WithLabel("done"))...)
@@ -89,7 +89,7 @@ func testCooldownInEveryMode(f *fixture) {
 }
 
 func testInspect(f *fixture) {
-	f.requireInspect()
+	countsWaiters := f.requireInspect()
 	const ttl = 20 * time.Second
 	one, two := f.engine(core.WithTTL(ttl)), f.engine()
 
@@ -129,6 +129,10 @@ func testInspect(f *fixture) {
 		}
 	}
 
+	if !countsWaiters {
+		return
+	}
+
 	lease := f.acquire(one, "k")
 	got := f.acquireAsync(f.engine(core.WithLabel("waits: for, it")), core.WithWait(20*time.Second))
 	f.awaitWaiters(two, 1)
@@ -142,12 +146,14 @@ func testInspect(f *fixture) {
 }
 
 func testForceReleaseInEveryMode(f *fixture) {
-	f.requireInspect()
+	countsWaiters := f.requireInspect()
 	one, two := f.engine(core.WithTTL(time.Second)), f.engine()
 	for name, opts := range f.supportedModes() {
 		lease := f.acquire(one, "k", opts...)
 		got := f.acquireAsync(two, core.WithWait(20*time.Second))
-		f.awaitWaiters(two, 1)
+		if countsWaiters { // the test also holds if the waiter arrives after the force
+			f.awaitWaiters(two, 1)
+		}
 		if err := two.ForceRelease(f.Context(), "k"); err != nil {
 			f.Fatal(err)
 		}

@@ -65,7 +65,7 @@ func testReadersShare(f *fixture) {
 
 func testReadersWakeTogether(f *fixture) {
 	f.requireMode(core.WithShared())
-	f.requireInspect()
+	f.requireWaiterCount()
 	one, two := f.engine(), f.engine()
 
 	writer := f.acquire(one, "k")
@@ -88,7 +88,7 @@ func testReadersWakeTogether(f *fixture) {
 
 func testWaitingWriterBlocksReaders(f *fixture) {
 	f.requireMode(core.WithShared())
-	f.requireInspect()
+	f.requireWaiterCount()
 	one, two, three := f.engine(), f.engine(), f.engine()
 
 	reader := f.acquire(one, "k", core.WithShared())
@@ -121,7 +121,7 @@ func testWaitingWriterBlocksReaders(f *fixture) {
 // The waiting writer's own process holds a read lock.
 func testWaitingWriterBesideOwnReader(f *fixture) {
 	f.requireMode(core.WithShared())
-	f.requireInspect()
+	f.requireWaiterCount()
 	one, two, three := f.engine(), f.engine(), f.engine()
 
 	first, own := f.acquire(one, "k", core.WithShared()), f.acquire(two, "k", core.WithShared())
@@ -144,7 +144,7 @@ func testWaitingWriterBesideOwnReader(f *fixture) {
 
 func testCancelledWriterUnblocksReaders(f *fixture) {
 	f.requireMode(core.WithShared())
-	f.requireInspect()
+	f.requireWaiterCount()
 	one, two, three := f.engine(), f.engine(), f.engine()
 
 	reader := f.acquire(one, "k", core.WithShared())
@@ -255,7 +255,7 @@ func testLimitUnderContention(f *fixture) {
 
 func testPermitWakesWaiter(f *fixture) {
 	f.requireMode(core.WithLimit(3))
-	f.requireInspect()
+	f.requireWaiterCount()
 	one, two := f.engine(), f.engine()
 
 	for _, waiting := range []*core.Locks{one, two} {
@@ -415,7 +415,7 @@ func (l *queueSpy) awaitArrivals(f *fixture, n int) {
 
 func testFairRetriesDoNotPass(f *fixture) {
 	f.requireMode(core.WithFair())
-	f.requireInspect()
+	f.requireWaiterCount()
 	one, two, three := f.engine(), f.engine(), f.engine()
 
 	lease := f.acquire(one, "k")
@@ -453,7 +453,7 @@ func testFairRetriesDoNotPass(f *fixture) {
 
 func testFairNewcomerDoesNotPass(f *fixture) {
 	f.requireMode(core.WithFair())
-	f.requireInspect()
+	f.requireWaiterCount()
 	one, two, three := f.engine(), f.engine(), f.engine()
 
 	lease := f.acquire(one, "k")
@@ -478,7 +478,7 @@ func testFairNewcomerDoesNotPass(f *fixture) {
 
 func testFairOrderAfterLongHold(f *fixture) {
 	f.requireMode(core.WithFair())
-	f.requireInspect()
+	f.requireWaiterCount()
 	if testing.Short() {
 		f.Skip("takes longer than waiterTTL")
 	}

@@ -29,6 +29,7 @@ func TestRun(t *testing.T) {
 	var suites sync.WaitGroup
 	defer suites.Wait()
 
+	suites.Go(func() { t.Run("Polling", testPolling) })
 	for _, c := range []struct {
 		name   string
 		always bool

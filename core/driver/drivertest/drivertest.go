@@ -17,8 +17,11 @@ import (
 // share a server, because each test uses its own key prefix.
 //
 // A backend that lacks a feature, such as shared holds, must return [driver.ErrInvalidOption] with a
-// reason; the tests of that feature are then skipped. Timeouts allow for a slow backend on a busy
-// machine.
+// reason; the tests of that feature are then skipped. So are the tests of wake-ups if its refusals
+// are [driver.NotAcquiredError.Silent]. Timeouts allow for a slow backend on a busy machine.
+//
+// The suite injects no faults, so a backend needs its own tests of the errors that it returns when
+// its server fails. Package [driver] states the rules.
 func Run(t *testing.T, newBackend func(t *testing.T) driver.Backend) {
 	t.Run("drivertest", func(t *testing.T) { // returns when the parallel tests have ended
 		for _, c := range tests {

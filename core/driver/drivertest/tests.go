@@ -312,7 +312,8 @@ func wakesFirstWaiter(s *suite) {
 func worksAfterClose(s *suite) {
 	h := s.held("k")
 	s.want(s.backend.Close(), nil)
-	s.refused(s.hold("k"))
-	s.watch(h.Key)("")
+	if busy := s.refused(s.hold("k")); !busy.Silent { // otherwise there may be no subscription to reopen
+		s.watch(h.Key)("")
+	}
 	s.release(h)
 }
