@@ -1,6 +1,10 @@
 // Package docs tests the documentation: Go blocks are compiled, complete programs are run, shell
 // commands are checked, and links are followed. Run it with -count=1, because go test does not notice
 // that a page has changed.
+//
+// The tests in testdata/shop run the other blocks, all in one executable. A line such as
+// "//docs:block README.md ginlock.Idempotency(" in one of them stands for the block of that page that
+// contains the text. The flag -shop.run selects among these tests.
 package docs
 
 // root is the repository's root, relative to this package.

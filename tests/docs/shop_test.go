@@ -1,6 +1,7 @@
 package docs
 
 import (
+	"flag"
 	"fmt"
 	"os/exec"
 	"slices"
@@ -11,11 +12,13 @@ import (
 // shopPages are the pages whose Go blocks become part of the package in testdata/shop.
 var shopPages = []string{"docs/recipes.md", "docs/migration.md", "docs/testing.md"}
 
+var shopRun = flag.String("shop.run", "", "run only the tests of testdata/shop that match this regular expression")
+
 // The code of shopPages behaves as its page says. The tests in testdata/shop call it, and the tests that
 // the pages show run with them.
 func TestShop_Behaves(t *testing.T) {
 	t.Parallel()
-	files := map[string]string{}
+	files, _ := spliceShop(t)
 	for _, p := range allPages(t) {
 		if !slices.Contains(shopPages, p.name) {
 			continue
@@ -28,7 +31,7 @@ func TestShop_Behaves(t *testing.T) {
 	}
 
 	overlay := writeOverlay(t, "testdata/shop", files)
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "./testdata/shop")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", *shopRun, "./testdata/shop")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
