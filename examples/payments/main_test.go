@@ -12,7 +12,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
@@ -63,19 +65,9 @@ func checkDemo(t *testing.T, redisAddr, postgresURL string) {
 func TestServe_Responses(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t)
-	ctx, stop := context.WithCancel(t.Context())
-	defer stop()
-
-	printed, out := io.Pipe()
-	ended := make(chan error, 1)
-	go func() {
-		ended <- run(ctx, out, config{redisAddr: server.Addr(), listenAddr: "127.0.0.1:0"})
-		out.Close()
-	}()
-	var addr string
-	if _, err := fmt.Fscanf(printed, "Listening on %s\n", &addr); err != nil {
-		t.Fatal(err, <-ended)
-	}
+	addr, stop := start(t, func(ctx context.Context, out io.Writer) error {
+		return run(ctx, out, config{redisAddr: server.Addr(), listenAddr: "127.0.0.1:0"})
+	})
 
 	post := func(order, key, body string, want int) string {
 		t.Helper()
@@ -100,8 +92,75 @@ func TestServe_Responses(t *testing.T) {
 		t.Errorf("the retry got %s, want %s", retry, first)
 	}
 
-	stop()
-	if err := <-ended; err != nil {
+	if err := stop(); err != nil {
 		t.Errorf("shutdown: %v", err)
 	}
+}
+
+// A request outlasts the server's shutdown. Its payment is committed, so its response must be stored.
+func TestServe_ShutdownWithOpenRequest(t *testing.T) {
+	t.Parallel()
+	cfg := config{
+		listenAddr: "127.0.0.1:0", redisAddr: redistest.Start(t).Addr(),
+		sqliteFile: filepath.Join(t.TempDir(), "payments.db"), shutdownTimeout: time.Millisecond,
+	}
+	db, err := openStore(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+
+	committed := make(chan struct{})
+	addr, stop := start(t, func(ctx context.Context, out io.Writer) error {
+		return serve(ctx, out, cfg, db, func(ctx context.Context, _, _ int64) (payment, error) {
+			close(committed)
+			<-ctx.Done()
+			if cause := context.Cause(ctx); !errors.Is(cause, core.ErrClosed) {
+				t.Errorf("the request ended with %v, want ErrClosed", cause)
+			}
+			return payment{ID: "first"}, nil
+		})
+	})
+	responded := make(chan struct{})
+	go func() {
+		defer close(responded)
+		_, _, _ = postPayment(t.Context(), addr, "42", "a", `{"cents": 1}`)
+	}()
+	<-committed
+	if err := stop(); err == nil || err.Error() != context.DeadlineExceeded.Error() {
+		t.Errorf("shutdown: got %v, want only the server's timeout", err)
+	}
+	<-responded
+
+	cfg.shutdownTimeout = 0
+	addr, stop = start(t, func(ctx context.Context, out io.Writer) error {
+		return serve(ctx, out, cfg, db, func(context.Context, int64, int64) (payment, error) { return payment{ID: "second"}, nil })
+	})
+	if _, retry, err := postPayment(t.Context(), addr, "42", "a", `{"cents": 1}`); !strings.Contains(retry, `"first"`) {
+		t.Errorf("the retry got %s, %v, want the first payment", retry, err)
+	}
+	if err := stop(); err != nil {
+		t.Errorf("shutdown: %v", err)
+	}
+}
+
+// start runs a service until stop is called, which returns the service's error.
+func start(t *testing.T, service func(context.Context, io.Writer) error) (addr string, stop func() error) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	printed, out := io.Pipe()
+	ended := make(chan error, 1)
+	go func() {
+		ended <- service(ctx, out)
+		out.Close()
+	}()
+	stop = func() error {
+		cancel()
+		return <-ended
+	}
+
+	if _, err := fmt.Fscanf(printed, "Listening on %s\n", &addr); err != nil {
+		t.Fatal(err, stop())
+	}
+	return addr, stop
 }

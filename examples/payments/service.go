@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,7 +28,9 @@ const (
 	// idempotencyWindow is how long a client may retry. It applies to Redis and to the database.
 	idempotencyWindow = 24 * time.Hour
 	sweepInterval     = 10 * time.Minute
-	shutdownTimeout   = 20 * time.Second
+	// closeTimeout follows config.shutdownTimeout. Together they must fit into the time between
+	// SIGTERM and SIGKILL, which is 30 s by default in Kubernetes.
+	closeTimeout = 5 * time.Second
 )
 
 type config struct {
@@ -35,6 +38,8 @@ type config struct {
 	redisAddr   string
 	postgresURL string
 	sqliteFile  string // used if postgresURL is empty
+
+	shutdownTimeout time.Duration // how long open requests get to finish; 20 s if zero
 }
 
 // payFunc pays part of an order. It is a parameter only so that the demonstration can replace it.
@@ -72,12 +77,21 @@ func serve(ctx context.Context, out io.Writer, cfg config, db *store, pay payFun
 	fmt.Fprintln(out, "Listening on", listener.Addr())
 	<-ctx.Done()
 
-	// Finish the requests first. Close then waits until their responses are stored in Redis.
-	shutdown, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
-	defer cancel()
-	err = errors.Join(server.Shutdown(shutdown), locks.Close(shutdown))
+	err = shutDown(server, locks, cmp.Or(cfg.shutdownTimeout, 20*time.Second))
 	background.Wait()
 	return errors.Join(serveErr, err)
+}
+
+// shutDown lets the requests finish, and then waits until their responses are stored in Redis.
+func shutDown(server *http.Server, locks *core.Locks, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	err := server.Shutdown(ctx)
+
+	// Close needs time of its own, because one slow request uses up all of the server's.
+	ctx, cancel = context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	return errors.Join(err, locks.Close(ctx))
 }
 
 func newRouter(locks *core.Locks, pay payFunc) http.Handler {
