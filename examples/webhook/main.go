@@ -12,6 +12,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -28,7 +29,7 @@ import (
 
 func main() { demo.Main(run) }
 
-func run(_ context.Context, out io.Writer, redisAddr string) error {
+func run(_ context.Context, out io.Writer, redisAddr string) (err error) {
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
 	defer rdb.Close()
 
@@ -40,7 +41,7 @@ func run(_ context.Context, out io.Writer, redisAddr string) error {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 		defer cancel()
-		locks.Close(ctx)
+		err = errors.Join(err, locks.Close(ctx))
 	}()
 
 	// The event ID identifies a delivery. Its body differs each time, so it must not be compared.
@@ -68,10 +69,17 @@ func sign(body []byte) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
+// maxEventSize is the lock's default limit for a body that holds the key.
+const maxEventSize = 1 << 20
+
 func verifySignature(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 64<<10))
-		if err != nil || !hmac.Equal([]byte(r.Header.Get("Signature")), []byte(sign(body))) {
+		body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxEventSize))
+		if err != nil {
+			http.Error(w, "the event is too large or incomplete", http.StatusBadRequest)
+			return
+		}
+		if !hmac.Equal([]byte(r.Header.Get("Signature")), []byte(sign(body))) {
 			http.Error(w, "bad signature", http.StatusUnauthorized)
 			return
 		}

@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -21,5 +23,19 @@ func checkOutput(t *testing.T, addr string) {
 	if text := out.String(); !strings.HasSuffix(text, "\n15 deliveries, 5 bookings, balance 50\n") ||
 		strings.Count(text, "503") != 1 || strings.Count(text, " 200 ") != 14 || !strings.Contains(text, "forged: 401") {
 		t.Error(text)
+	}
+}
+
+func TestVerifySignature_LargeEvents(t *testing.T) {
+	handler := verifySignature(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	for size, want := range map[int]int{100 << 10: http.StatusOK, 2 << 20: http.StatusBadRequest} {
+		body := make([]byte, size)
+		request, response := httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(body)), httptest.NewRecorder()
+		request.Header.Set("Signature", sign(body))
+
+		handler.ServeHTTP(response, request)
+		if response.Code != want {
+			t.Errorf("a signed event of %d bytes: got %d %s, want %d", size, response.Code, response.Body, want)
+		}
 	}
 }
