@@ -1,9 +1,3 @@
-// Package driver defines the interface between latchkit's engine and a lock backend. It is to
-// package core what database/sql/driver is to database/sql: only authors of backends need it.
-//
-// A backend executes single calls for one owner and one key. Local queueing, waiting, renewal,
-// reentrancy, deadlines, retries and tracing belong to the engine, so that they work the same on
-// every backend. Package drivertest checks a backend against the contract stated here.
 package driver
 
 import (
@@ -45,6 +39,8 @@ type Backend interface {
 	// Watch returns at once. It calls wake("") whenever its subscription starts or restarts, so
 	// that no earlier release is missed. Wake-ups may be lost or spurious. wake does not block,
 	// and may be called once more after stop.
+	//
+	// A backend that sets NotAcquiredError.Silent on every refusal need not call wake at all.
 	Watch(key Key, wake func(turn string)) (stop func())
 
 	// Close frees the resources that the backend opened itself, such as a subscription. The
@@ -90,6 +86,7 @@ type Hold struct {
 
 	// Join is the Owner of a hold that another process exported. The new hold is granted beside
 	// it, or fails with ErrGone or ErrTaken if it has ended. The key is free when both have ended.
+	// Unless Resumed is set, the new hold never completes the key.
 	Join string
 
 	// Parked is set for the hold that keeps a transferred key locked until a worker resumes it. It
@@ -145,7 +142,7 @@ func (k Kind) String() string {
 type Grant struct {
 	// Fence is the fencing token. It is greater than every token that was granted or reported for
 	// the key before; with Hold.Join it is the token of the joined hold. It is 0 if the backend
-	// cannot fence.
+	// cannot fence. Unless Ahead is set, it is the backend's clock in microseconds.
 	Fence int64
 
 	// Degraded gives the reason, such as "unavailable", if a fallback granted the hold without
@@ -157,8 +154,8 @@ type Grant struct {
 	// field when Acquire returns a *NotAcquiredError.
 	Repeated bool
 
-	// Ahead is set if Fence is ahead of the backend's clock. The engine then cannot derive further
-	// tokens from it, and does not hand the lock off locally.
+	// Ahead is set if Fence is ahead of the backend's clock, or does not come from a clock. The engine
+	// then cannot derive further tokens from it, and does not hand the lock off locally.
 	Ahead bool
 
 	// Alone is set if other processes cannot join the hold (see Hold.Join).

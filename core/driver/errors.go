@@ -14,7 +14,8 @@ var (
 	// ErrNotAcquired means that another owner holds the key. The error is a [*NotAcquiredError].
 	ErrNotAcquired = errors.New("latchkit: lock not acquired")
 
-	// ErrUnavailable means that the backend failed, so the state of the key is unknown.
+	// ErrUnavailable means that the backend failed, so the state of the key is unknown. Unless it is
+	// also [ErrInconclusive], it reports an outage, in which a fallback grants local locks.
 	ErrUnavailable = errors.New("latchkit: backend unavailable")
 
 	// ErrUnsent is an ErrUnavailable for a request that was not sent and never will be. It has
@@ -72,7 +73,7 @@ type NotAcquiredError struct {
 	Note string
 
 	// Silent is set if no wake-up will announce the release, for example because another library
-	// holds the key. Waiters then poll more often.
+	// holds the key. The process then polls it every 50 to 150 ms, instead of every 1 to 3 s.
 	Silent bool
 
 	// Err is the error of the context that ended the wait, or nil.
