@@ -19,6 +19,7 @@ require (
 	github.com/latchkit/latchkit v0.0.0-20261226085006-f0ce94507fcd
 	github.com/latchkit/latchkit/echo5lock v0.0.0-00010101000000-000000000000
 	github.com/latchkit/latchkit/examples v0.0.0-00010101000000-000000000000
+	github.com/lib/pq v1.12.3
 	github.com/redis/go-redis/v9 v9.22.0
 	github.com/zeromicro/go-zero v1.10.3
 	go.opentelemetry.io/otel v1.46.0

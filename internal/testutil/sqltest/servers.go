@@ -14,6 +14,15 @@ import (
 // PostgresSocketName is the file in a folder to which PostgreSQL clients connect by default.
 const PostgresSocketName = ".s.PGSQL.5432"
 
+// PostgresPasswordUser is the only role whose password a PostgreSQL checks. A test creates it.
+const PostgresPasswordUser = "guarded"
+
+const postgresAuthentication = `local all ` + PostgresPasswordUser + ` scram-sha-256
+local all all trust
+local replication all trust
+host all all 127.0.0.1/32 trust
+`
+
 // PostgresOptions are the settings that benchmarks need. The zero value suits tests.
 type PostgresOptions struct {
 	// Fsync makes commits wait for the disk. Without it they still survive [Server.Crash].
@@ -24,32 +33,59 @@ type PostgresOptions struct {
 
 // StartPostgres starts an empty PostgreSQL. The user postgres needs no password.
 func StartPostgres(opts PostgresOptions) (*Server, error) {
-	initdb, err := findProgram("initdb",
-		"/usr/lib/postgresql/*/bin", "/opt/homebrew/opt/postgresql*/bin", "/usr/local/opt/postgresql*/bin")
+	s, programs, err := newPostgres(opts)
 	if err != nil {
 		return nil, err
 	}
-	s, err := newServer()
+	s.readyLine = "ready to accept connections"
+
+	err = s.run(filepath.Join(programs, "initdb"), "-D", s.postgresData(), "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync")
+	if err == nil {
+		err = os.WriteFile(filepath.Join(s.postgresData(), "pg_hba.conf"), []byte(postgresAuthentication), 0o600)
+	}
+	return s.firstStart(err)
+}
+
+// StartPostgresStandby starts a read-only copy of primary, which must have no TCP port. It is
+// asynchronous until the primary sets synchronous_standby_names, and pg_promote() promotes it.
+func StartPostgresStandby(primary *Server) (*Server, error) {
+	s, programs, err := newPostgres(PostgresOptions{})
 	if err != nil {
 		return nil, err
+	}
+	s.readyLine = "ready to accept read"
+
+	return s.firstStart(s.run(filepath.Join(programs, "pg_basebackup"), "-D", s.postgresData(), "-h", primary.dir, "-U", "postgres",
+		"--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"))
+}
+
+// newPostgres returns a PostgreSQL that has no data yet, and the folder of its programs.
+func newPostgres(opts PostgresOptions) (s *Server, programs string, err error) {
+	initdb, err := findProgram("initdb",
+		"/usr/lib/postgresql/*/bin", "/opt/homebrew/opt/postgresql*/bin", "/usr/local/opt/postgresql*/bin")
+	if err != nil {
+		return nil, "", err
+	}
+	if s, err = newServer(); err != nil {
+		return nil, "", err
 	}
 
 	port, listen := "5432", ""
 	if opts.Port != 0 {
 		port, listen = strconv.Itoa(opts.Port), "127.0.0.1"
 	}
-	data := filepath.Join(s.dir, "data")
+	programs = filepath.Dir(initdb)
 	s.socket = filepath.Join(s.dir, ".s.PGSQL."+port)
-	s.readyLine = "ready to accept connections"
 	s.crashSignal = syscall.SIGQUIT // unlike SIGKILL, it also ends the backends and frees shared memory
 	s.argv = []string{
-		filepath.Join(filepath.Dir(initdb), "postgres"), "-D", data, "-k", s.dir, "-p", port,
+		filepath.Join(programs, "postgres"), "-D", s.postgresData(), "-k", s.dir, "-p", port,
 		"-c", "listen_addresses=" + listen, "-c", "fsync=" + strconv.FormatBool(opts.Fsync),
 		"-c", "max_connections=200", "-c", "jit=off",
 	}
-
-	return s.firstStart(s.run(initdb, "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--no-locale", "--no-sync"))
+	return s, programs, nil
 }
+
+func (s *Server) postgresData() string { return filepath.Join(s.dir, "data") }
 
 // StartPgBouncer starts a PgBouncer in transaction mode in front of every database of postgres,
 // which must have no TCP port.

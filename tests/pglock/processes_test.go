@@ -1,0 +1,5 @@
+//go:build unix
+
+package pglock_test
+
+func workIfChild() {}
