@@ -11,10 +11,11 @@ import "github.com/latchkit/latchkit/internal/admit/rpc"
 // not called. In [WithFingerprint] an absent value selects the default fingerprint.
 func Optional(key KeyFunc) KeyFunc { return framework.Optional(key) }
 
-// WithFailOpen runs the handler without the lock while Redis is down, so duplicates may run too. It
-// logs that at most every 10s. Only an outage counts, as docs/redis.md defines it: a call that meets
-// a busy key, denied access, a wrong set-up or closed locks is rejected as usual. The option has no
-// effect together with WithAllowDegraded(false), and a lease that is lost still ends the handler.
+// WithFailOpen runs the handler without the lock while the backend is down, so duplicates may run too.
+// It logs that at most every 10s. Only an outage counts, as docs/redis.md and docs/postgres.md define
+// it: a call that meets a busy key, denied access, a wrong set-up or closed locks is rejected as
+// usual. The option has no effect together with WithAllowDegraded(false), and a lease that is lost
+// still ends the handler.
 //
-// While Redis hangs, each call first waits up to 2s for it. Package fallback avoids that delay.
+// While the backend hangs, each call first waits up to 2s for it. Package fallback avoids that delay.
 func WithFailOpen() Option { return newOption(rpc.WithFailOpen()) }

@@ -93,8 +93,8 @@ func WithMethods(fullMethods ...string) Option {
 // concurrently.
 func WithPerMethod() Option { return newOption(rpc.WithPerMethod()) }
 
-// WithAllowDegraded sets whether a call runs when a fallback grants its lock without Redis. The
-// default is true. With false, the client receives UNAVAILABLE.
+// WithAllowDegraded sets whether a call runs when a fallback grants its lock without the backend.
+// The default is true. With false, the client receives UNAVAILABLE.
 func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegraded(allow)) }
 
 // WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default

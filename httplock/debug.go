@@ -11,8 +11,8 @@ import (
 )
 
 // DebugHandler returns a handler that shows the state of locks in this process: held leases, waiters,
-// recent losses and transfers, and the circuit breakers of a fallback. It calls neither Redis nor
-// other processes.
+// recent losses and transfers, and the circuit breakers of a fallback. It calls neither the backend
+// nor other processes.
 //
 //	mux.Handle("GET /debug/locks", admin(httplock.DebugHandler(locks)))
 //

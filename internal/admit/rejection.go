@@ -109,7 +109,7 @@ func (r *Rejection) log(ctx context.Context) {
 	case r.Reason == Misuse && errors.Is(r.Err, core.ErrDenied):
 		if n := denials.count(time.Now()); n > 0 {
 			slog.ErrorContext(ctx, "latchkit: requests are refused, because the backend denies access",
-				"requests", n, "error", r.Err, "next", "check the Redis user's password and ACL")
+				"requests", n, "error", r.Err, "next", "check the password and permissions of the backend's user (in Redis, its ACL)")
 		}
 	case r.Reason == Misuse:
 		slog.ErrorContext(ctx, "latchkit: request refused because of a programming or configuration error", "error", r.Err)
@@ -127,7 +127,7 @@ func (r *Rejection) outageHint() string {
 	case r.Reason == Overloaded:
 		return "too many request bodies are buffered: shorten the wait or lower WithMaxBody"
 	case errors.Is(r.Err, core.ErrTooManyWaiters):
-		return "too many requests are waiting for one key: find its holder with lockctl show"
+		return "too many requests are waiting for one key: find its holder on the debug page or, in Redis, with lockctl show"
 	case errors.Is(r.Err, core.ErrClosed):
 		return "the locks were closed before the server: call the server's Shutdown first"
 	default:

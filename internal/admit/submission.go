@@ -14,7 +14,7 @@ var ErrMismatch = errors.New("latchkit: the key was already used for a different
 type Submission struct {
 	// Key names the submission. That of a middleware is its lock key, which includes the operation
 	// under WithPerRoute. It does not include the locker's prefix, so that a record in a database
-	// outlives a change of the Redis configuration.
+	// outlives a change of the backend's configuration.
 	Key string
 	// Fingerprint distinguishes different requests with the same Key. An empty one matches any.
 	Fingerprint string
