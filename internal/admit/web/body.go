@@ -6,9 +6,9 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
-	"math"
 	"net/http"
 	"os"
+	"sync"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
@@ -199,23 +199,63 @@ func (scope *bodyScope) buffer(r *http.Request) error {
 
 // readAll reads source to its end, within the size limit.
 func (scope *bodyScope) readAll(source io.Reader, announced int64) (data []byte, err error) {
-	for {
+	if announced > smallBody {
+		data, err = readFirstQuarter(source, announced)
+	}
+
+	for err == nil && int64(len(data)) <= scope.limit {
 		if len(data) == cap(data) {
 			size := nextBufferSize(int64(len(data)), announced, scope.limit)
 			data = append(make([]byte, 0, size), data...)
 		}
 
-		n, err := source.Read(data[len(data):cap(data)])
+		var n int
+		n, err = source.Read(data[len(data):cap(data)])
 		data = data[:len(data)+n]
-		switch {
-		case err != nil && err != io.EOF: //nolint:errorlint // Readers return io.EOF itself.
-			return data, err
-		case int64(len(data)) > scope.limit:
-			return data, admit.TooLargeBody(scope.limit, nil)
-		case err != nil:
-			return data, nil
-		}
 	}
+
+	switch {
+	case err != nil && err != io.EOF: //nolint:errorlint // Readers return io.EOF itself.
+		return data, err
+	case int64(len(data)) > scope.limit:
+		return data, admit.TooLargeBody(scope.limit, nil)
+	default:
+		return data, nil
+	}
+}
+
+type chunk [smallBody]byte
+
+var chunkPool = sync.Pool{New: func() any { return new(chunk) }}
+
+// readFirstQuarter reads at least a quarter of a large body, and returns it in a buffer with room for
+// the rest. Content-Length is believed only then, so that a client cannot reserve much memory by
+// sending little. Until then the bytes are kept in pooled chunks, so the body is allocated once.
+//
+// After an error, which may be io.EOF, it returns what has arrived.
+func readFirstQuarter(source io.Reader, announced int64) (data []byte, err error) {
+	chunks := make([]*chunk, 0, 128) // on the stack, for a body of up to 16 MiB
+	arrived := 0
+	for err == nil && int64(arrived) <= announced/4 {
+		if arrived == len(chunks)*smallBody {
+			chunks = append(chunks, chunkPool.Get().(*chunk))
+		}
+
+		var n int
+		n, err = source.Read(chunks[len(chunks)-1][arrived%smallBody:])
+		arrived += n
+	}
+
+	size := int64(arrived)
+	if err == nil {
+		size = announced + 1 // as in nextBufferSize
+	}
+	data = make([]byte, 0, size)
+	for _, c := range chunks {
+		data = append(data, c[:min(smallBody, arrived-len(data))]...)
+		chunkPool.Put(c)
+	}
+	return data, err
 }
 
 // nextBufferSize returns the size to which a full buffer grows. There is one byte more than the
@@ -224,15 +264,7 @@ func nextBufferSize(current, announced, limit int64) int64 {
 	if current > announced || announced == 0 { // The length is unknown, or a middleware changed the body.
 		return min(max(2*(current-1), bytes.MinRead), limit) + 1
 	}
-
-	// Content-Length is believed in steps, so that a client cannot reserve much memory by sending
-	// nothing. The steps are so large that the smaller buffers add less than 2 %.
-	const step = 64
-	size := min(announced, math.MaxInt64-1) + 1
-	for size > smallBody && size/step > current {
-		size /= step
-	}
-	return size
+	return announced + 1
 }
 
 // resumedBody is a body of which the beginning has been read into memory.

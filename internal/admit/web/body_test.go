@@ -2,6 +2,7 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"io"
 	"net/http"
@@ -237,17 +238,55 @@ func TestMaxBody_AppliesToOneMiddleware(t *testing.T) {
 }
 
 func TestNextBufferSize_KnownLengthIsAllocatedAboutOnce(t *testing.T) {
-	for _, length := range []int64{1, smallBody, smallBody + 1, 1 << 20, 10 << 20, 1 << 30} {
-		var total int64
-		for size := int64(0); size <= length; total += size {
-			next := nextBufferSize(size, length, length)
-			if next > max(smallBody, 65*size) {
-				t.Errorf("%d bytes: %d received bytes reserve %d", length, size, next)
-			}
-			size = next
+	for _, length := range []int64{1, smallBody - 1, smallBody} {
+		if size := nextBufferSize(0, length, length); size != length+1 {
+			t.Errorf("%d bytes: the first buffer has %d", length, size)
 		}
-		if total > length+length/50+1 {
-			t.Errorf("%d bytes: %d allocated", length, total)
+	}
+}
+
+// watchedReader calls check before each Read, with the bytes that have arrived and the room for more.
+type watchedReader struct {
+	io.Reader
+	arrived int
+	check   func(arrived, room int)
+}
+
+func (r *watchedReader) Read(p []byte) (int, error) {
+	r.check(r.arrived, cap(p))
+	n, err := r.Reader.Read(p[:min(len(p), 5000)])
+	r.arrived += n
+	return n, err
+}
+
+func TestReadAll_BufferFollowsWhatHasArrived(t *testing.T) {
+	body := make([]byte, 1<<20)
+	for i := range body {
+		body[i] = byte(i % 251)
+	}
+
+	for _, c := range []struct{ announced, sent int }{
+		{smallBody + 1, smallBody + 1}, {4 * smallBody, 4 * smallBody}, {1 << 20, 1 << 20},
+		{1 << 20, 0}, {1 << 20, 16 << 10}, {1 << 20, smallBody}, {1 << 20, 300 << 10},
+		{smallBody + 1, 1 << 20}, {-1, 1 << 20},
+	} {
+		for _, end := range []error{io.EOF, io.ErrUnexpectedEOF} {
+			source := &watchedReader{
+				Reader: io.MultiReader(bytes.NewReader(body[:c.sent]), failingReader{end}),
+				check: func(arrived, room int) {
+					if arrived+room > max(smallBody, 4*arrived) {
+						t.Fatalf("%+v: %d bytes have reserved %d", c, arrived, arrived+room)
+					}
+				},
+			}
+
+			data, err := defaultScope.readAll(source, int64(c.announced))
+			if !bytes.Equal(data, body[:c.sent]) || !errors.Is(cmp.Or(err, io.EOF), end) {
+				t.Errorf("%+v, then %v: got %d bytes, %v", c, end, len(data), err)
+			}
+			if c.sent == c.announced && cap(data) != c.sent+1 || cap(data) > max(smallBody, 4*c.sent) {
+				t.Errorf("%+v: the buffer has %d bytes", c, cap(data))
+			}
 		}
 	}
 }
