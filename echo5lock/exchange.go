@@ -49,6 +49,7 @@ func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 func (x *exchange) Run() error {
 	if x.response == nil {
 		x.err = x.next(x.c)
+		x.rec.CommitIfWhole()
 		return x.err
 	}
 
@@ -69,9 +70,9 @@ func (x *exchange) Run() error {
 		x.rec.MarkIncomplete()
 		x.rec.Commit(x.response.Status)
 	}
-	if x.err != nil && x.response.Committed {
-		x.rec.CommitIfWhole()
-	}
+
+	// The response need not be committed yet, because an outer Gzip sends the status at its end.
+	x.rec.CommitIfWhole()
 	return x.err
 }
 
@@ -95,10 +96,14 @@ func (x *exchange) Detach() {
 
 // Pass implements [web.Passer].
 func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
+	ctx := r.Context()
 	x.c.SetRequest(r)
 	defer func() {
-		if !x.isRecycled() {
-			web.CopyBack(x.outer, x.c.Request())
+		if x.isRecycled() {
+			return
+		}
+		web.CopyBack(x.outer, x.c.Request())
+		if x.c.Request() == r && r.Context() == ctx {
 			x.c.SetRequest(x.outer)
 		}
 	}()

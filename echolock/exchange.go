@@ -76,10 +76,14 @@ func (x *exchange) Detach() {
 
 // Pass implements [web.Passer].
 func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
+	ctx := r.Context()
 	x.c.SetRequest(r)
 	defer func() {
-		if !x.isRecycled() {
-			web.CopyBack(x.outer, x.c.Request())
+		if x.isRecycled() {
+			return
+		}
+		web.CopyBack(x.outer, x.c.Request())
+		if x.c.Request() == r && r.Context() == ctx {
 			x.c.SetRequest(x.outer)
 		}
 	}()

@@ -1,6 +1,7 @@
 package ginlock
 
 import (
+	"context"
 	"errors"
 	"net/http"
 
@@ -16,14 +17,18 @@ type exchange struct {
 	outer  *http.Request
 	writer writer
 
-	wasAborted  bool // before the handlers, so none of them ran
+	hasRoute    bool // false under NoRoute and NoMethod
+	isUnhandled bool // no handler ran, or gin is about to send its own 404 or 405
 	wasBypassed bool // a response was sent without passing the Recorder
 }
 
 func (x *exchange) Route() string { return x.outer.Method + " " + x.c.FullPath() }
 
 func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
-	x.writer = newWriter(x.c, rec)
+	if !x.hasRoute {
+		r = r.WithContext(context.WithValue(r.Context(), noRouteKey{x.middleware}, x))
+	}
+	x.writer = newWriter(r.Context(), x.c, rec)
 	rec.SetImplicitStatus(&x.writer.status)
 	x.c.Request, x.c.Writer = r, &x.writer
 }
@@ -32,7 +37,7 @@ func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 func (x *exchange) Run() (err error) {
 	c, w, rec := x.c, &x.writer, x.writer.rec
 	errorsBefore := len(c.Errors)
-	x.wasAborted = c.IsAborted()
+	x.isUnhandled = c.IsAborted()
 
 	c.Next()
 
@@ -59,6 +64,10 @@ func (x *exchange) Run() (err error) {
 		}
 	}
 
+	if !x.hasRoute && !w.statusIsSet && !rec.HasResponded() {
+		x.isUnhandled = true
+	}
+
 	// gin sends a noted status at the end, unless an error middleware responds to err first.
 	if err == nil && (w.statusIsSet || status != http.StatusOK) {
 		rec.Begin(status)
@@ -67,14 +76,15 @@ func (x *exchange) Run() (err error) {
 }
 
 // recordResponseDespiteError records a response that the handlers' errors do not undo: one that came
-// after them, because they were then noted only for the log, or a success that needs no body.
+// after them, because they were then noted only for the log, or a success that needs no body. The
+// latter may be a default that a middleware has noted, so it does not outlast an error with Abort.
 func (x *exchange) recordResponseDespiteError() {
 	w, rec := &x.writer, x.writer.rec
-	followsErrors := w.errorsAtResponse >= len(x.c.Errors)
-	needsNoBody := w.status == http.StatusNoContent || w.status == http.StatusSeeOther
+	followsErrors := int(w.errorsAtResponse) >= len(x.c.Errors)
+	needsNoBody := w.statusIsSet && (w.status == http.StatusNoContent || w.status == http.StatusSeeOther)
 	isSuccess := w.statusIsSet && w.status/100 == 2
 
-	if needsNoBody || (isSuccess && followsErrors) {
+	if (needsNoBody && (followsErrors || !x.c.IsAborted())) || (isSuccess && followsErrors) {
 		rec.Commit(w.status)
 	}
 	if followsErrors && (isSuccess || rec.Size() > 0) {
@@ -83,7 +93,7 @@ func (x *exchange) recordResponseDespiteError() {
 }
 
 func (x *exchange) Accepts(error) (accepted, ok bool) {
-	if x.wasAborted {
+	if x.isUnhandled {
 		return false, true
 	}
 	if x.isSuccess == nil || x.isRecycled() {
@@ -110,10 +120,14 @@ func (x *exchange) Detach() {
 
 // Pass implements [web.Passer].
 func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
+	ctx := r.Context()
 	x.c.Request = r
 	defer func() {
-		if !x.isRecycled() {
-			web.CopyBack(x.outer, x.c.Request)
+		if x.isRecycled() {
+			return
+		}
+		web.CopyBack(x.outer, x.c.Request)
+		if x.c.Request == r && r.Context() == ctx {
 			x.c.Request = x.outer
 		}
 	}()

@@ -22,9 +22,15 @@ import (
 // Install it once for all routes, after authentication. Authorization that belongs to a route then
 // runs after the replay, so a retry gets the stored response without it.
 //
+// Unlike [By], it also covers the engine's NoRoute handlers, such as a proxy. There a request without a
+// usable key passes instead of being rejected.
+//
 // It panics if user is nil or keep is out of range.
 func Idempotency(user KeyFunc, keep time.Duration, opts ...Option) gin.HandlerFunc {
-	opts = append(slices.Clip(opts), func(m *middleware) { m.SetIdempotency(keep) })
+	opts = append(slices.Clip(opts), func(m *middleware) {
+		m.SetIdempotency(keep)
+		m.coversNoRoute = true
+	})
 	return By(web.IdempotencyKey(user, Header), opts...)
 }
 
@@ -36,12 +42,14 @@ func Idempotency(user KeyFunc, keep time.Duration, opts ...Option) gin.HandlerFu
 // are not called. In [WithFingerprint] an absent value selects the default fingerprint.
 func Optional(key KeyFunc) KeyFunc { return web.Optional(key) }
 
-// WithFailOpen runs the handler without the lock while Redis is down, so duplicates may run too. It
-// logs that at most every 10s. Only an outage counts, as docs/redis.md defines it: a request that meets
-// a busy key, denied access, a wrong set-up or closed locks is rejected as usual. The option has no
-// effect together with WithAllowDegraded(false), and a lease that is lost still ends the handler.
+// WithFailOpen runs the handler without the lock while the backend is down, so duplicates may run too.
+// It logs that at most every 10s. Only an outage counts, as docs/redis.md and docs/postgres.md define
+// it: a request that meets a busy key, denied access, a wrong set-up or closed locks is rejected as
+// usual. The option has no effect together with WithAllowDegraded(false), and a lease that is lost
+// still ends the handler.
 //
-// While Redis hangs, each request first waits up to 2s for it. Package fallback avoids that delay.
+// While the backend hangs, each request first waits up to 2s for it. Package fallback avoids that
+// delay.
 func WithFailOpen() Option { return func(m *middleware) { m.EnableFailOpen() } }
 
 // WithReplayHeader sets the name of the header that marks a replayed response with the value "true".

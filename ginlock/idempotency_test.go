@@ -99,3 +99,23 @@ func TestIdempotency_BodyReadElsewhere(t *testing.T) {
 		}
 	}
 }
+
+type unwrappingWriter struct{ gin.ResponseWriter }
+
+func (w unwrappingWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func TestMarkDone_BehindWrappedWriter(t *testing.T) {
+	type tenantKey struct{}
+	engine := gin.New()
+	engine.POST("/", ginlock.Idempotency(ada, time.Hour, ginlock.WithLocker(locktest.New(t))), func(c *gin.Context) {
+		c.Writer = unwrappingWriter{c.Writer}
+		c.Request = c.Request.WithContext(context.WithValue(c, tenantKey{}, "acme"))
+	}, func(c *gin.Context) {
+		ginlock.MarkDone(c)
+		c.Status(http.StatusBadGateway)
+	})
+
+	if first, retry := postWithKey(engine, "").Code, postWithKey(engine, "").Code; first != 502 || retry != 409 {
+		t.Errorf("got %d and %d, want 502 and 409", first, retry)
+	}
+}

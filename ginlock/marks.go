@@ -23,16 +23,42 @@ func MarkFailed(ctx context.Context) { admit.MarkFailed(ctx) }
 // the handler returns, so it does not survive a crash; package sqllock covers that.
 //
 // It reaches every lock around the handler. It does nothing outside of one, or after the middleware has
-// returned. ctx may be the request's context, the *gin.Context, or derived from either.
+// returned. ctx may be the request's context, the *gin.Context, or derived from either. A middleware
+// inside the lock that replaces c.Writer, and derives the request's context from c, must give its
+// writer an Unwrap method.
 func MarkDone(ctx context.Context) { admit.MarkDone(ctx) }
 
-// Service code often gets c as its context, which hides the request's unless the engine has
-// ContextWithFallback.
 func init() {
-	admit.RegisterUnwrapper(func(ctx context.Context) context.Context {
-		if r, _ := ctx.Value(gin.ContextRequestKey).(*http.Request); r != nil {
-			return r.Context()
-		}
+	admit.RegisterUnwrapper(requestContext)
+	admit.RegisterUnwrapper(lockContext)
+}
+
+// requestContext returns the request's context if ctx is derived from c. Service code often gets c as
+// its context, which hides the request's unless the engine has ContextWithFallback.
+func requestContext(ctx context.Context) context.Context {
+	if r, _ := ctx.Value(gin.ContextRequestKey).(*http.Request); r != nil {
+		return r.Context()
+	}
+	return nil
+}
+
+// lockContext returns the context of the innermost lock if ctx is derived from c. A middleware may have
+// derived the request's context from c too, and then only the writer still leads to the lock. A value
+// in c.Keys would cost every request a map.
+func lockContext(ctx context.Context) context.Context {
+	c, _ := ctx.Value(gin.ContextKey).(*gin.Context)
+	if c == nil {
 		return nil
-	})
+	}
+
+	for w := http.ResponseWriter(c.Writer); ; {
+		switch current := w.(type) {
+		case *writer:
+			return current.ctx
+		case interface{ Unwrap() http.ResponseWriter }:
+			w = current.Unwrap()
+		default:
+			return nil
+		}
+	}
 }

@@ -40,6 +40,8 @@ type middleware struct {
 	skip      func(*gin.Context) bool
 	onError   func(*gin.Context, error)
 	isSuccess func(*gin.Context) bool
+
+	coversNoRoute bool // it also locks requests that match no route, which a proxy may serve
 }
 
 func newMiddleware(key KeyFunc, opts []Option) *middleware {
@@ -58,13 +60,30 @@ func newMiddleware(key KeyFunc, opts []Option) *middleware {
 }
 
 func (m *middleware) handle(c *gin.Context) {
-	if c.FullPath() == "" || m.skip != nil && m.skip(c) {
+	hasRoute := c.FullPath() != ""
+	if !hasRoute && !m.coversNoRoute || m.skip != nil && m.skip(c) {
 		return
 	}
 
-	x := &exchange{middleware: m, c: c, outer: c.Request}
+	if m.coversNoRoute {
+		m.restoreNoRouteWriter(c)
+	}
+
+	x := &exchange{middleware: m, c: c, outer: c.Request, hasRoute: hasRoute}
 	if rejection := m.Serve(c.Writer, c.Request, x); rejection != nil && !x.isRecycled() {
 		m.refuse(c, rejection)
+	}
+}
+
+// noRouteKey is the context key of a middleware's exchange for a request without a route.
+type noRouteKey struct{ *middleware }
+
+// restoreNoRouteWriter is for a NoRoute handler that forwards with Engine.HandleContext, which resets
+// the writer and runs m again. The first run holds the key, so it has to see the response.
+func (m *middleware) restoreNoRouteWriter(c *gin.Context) {
+	first, _ := c.Request.Context().Value(noRouteKey{m}).(*exchange)
+	if first != nil && first.c == c && first.writer.ResponseWriter == c.Writer {
+		c.Writer = &first.writer
 	}
 }
 

@@ -15,7 +15,15 @@ type keyFuncs struct {
 	fingerprint KeyFunc // nil without WithFingerprint
 }
 
-func (x *exchange) Key() (string, error) { return x.key(x.c) }
+// Key lets a request pass if it has neither a route nor a usable key. The key function may rely on a
+// route, and a 404 must not become a 400 or a 500.
+func (x *exchange) Key() (string, error) {
+	key, err := x.key(x.c)
+	if !x.hasRoute && (err != nil || key == "") {
+		return "", admit.ErrNoKey
+	}
+	return key, err
+}
 
 func (x *exchange) FingerprintValue() (string, error) {
 	value, err := x.fingerprint(x.c)

@@ -2,6 +2,7 @@ package ginlock
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -18,17 +19,18 @@ import (
 // That lets an outer middleware hold both back, for example to add an ETag.
 type writer struct {
 	gin.ResponseWriter
+	ctx context.Context // the handlers'
 	c   *gin.Context
 	rec *web.Recorder
 
 	status           int
-	statusIsSet      bool // by a handler
-	wasWritten       bool // before the handlers ran
-	errorsAtResponse int  // len(c.Errors) when the status was last set or the body began
+	statusIsSet      bool  // by a handler
+	wasWritten       bool  // before the handlers ran
+	errorsAtResponse int32 // len(c.Errors) when the status was last set or the body began
 }
 
-func newWriter(c *gin.Context, rec *web.Recorder) writer {
-	w := writer{ResponseWriter: c.Writer, c: c, rec: rec, status: c.Writer.Status(), wasWritten: c.Writer.Written()}
+func newWriter(ctx context.Context, c *gin.Context, rec *web.Recorder) writer {
+	w := writer{ResponseWriter: c.Writer, ctx: ctx, c: c, rec: rec, status: c.Writer.Status(), wasWritten: c.Writer.Written()}
 
 	// A timeout may have responded during the wait for the lock. Its status is not the handler's.
 	if w.wasWritten {
@@ -41,7 +43,13 @@ func newWriter(c *gin.Context, rec *web.Recorder) writer {
 // body limiter's or that of a route that Engine.HandleContext has run. A timeout's does not count.
 func (w *writer) isBypassed() bool {
 	isSilent := !w.statusIsSet && !w.rec.HasResponded()
-	return isSilent && w.ResponseWriter.Written() && !web.IsTimeoutStatus(w.ResponseWriter.Status())
+	return isSilent && w.ResponseWriter.Written() && !w.mayHaveTimedOut()
+}
+
+// mayHaveTimedOut reports whether the outer writer's response may be a timeout's. Some timeouts end
+// the context and send any status, even 200. Others leave the context alive.
+func (w *writer) mayHaveTimedOut() bool {
+	return w.ctx.Err() != nil || web.IsTimeoutStatus(w.ResponseWriter.Status())
 }
 
 func (w *writer) Status() int {
@@ -66,7 +74,7 @@ func (w *writer) WriteHeader(status int) {
 	w.rec.SendHeld()
 	w.rec.NoteLateStatus(status)
 	if status > 0 && !w.rec.HasResponded() {
-		w.status, w.statusIsSet, w.errorsAtResponse = status, true, len(w.c.Errors)
+		w.status, w.statusIsSet, w.errorsAtResponse = status, true, int32(len(w.c.Errors))
 	}
 	w.ResponseWriter.WriteHeader(status)
 }
@@ -94,7 +102,7 @@ func (w *writer) WriteString(s string) (int, error) {
 
 func (w *writer) beginBody() {
 	if w.rec.Size() == 0 {
-		w.errorsAtResponse = len(w.c.Errors)
+		w.errorsAtResponse = int32(len(w.c.Errors))
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -20,6 +21,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
@@ -98,6 +100,7 @@ func TestStream_LaterMessageWithOtherKey(t *testing.T) {
 }
 
 func TestStream_LaterMessageWithKeyError(t *testing.T) {
+	log := logtest.Capture(t)
 	customKey := func(ctx context.Context, req any) (string, error) {
 		key, err := byOrder(ctx, req)
 		if key == "order.id:43" {
@@ -119,6 +122,9 @@ func TestStream_LaterMessageWithKeyError(t *testing.T) {
 	wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 	if n := received.Load(); n != 2 {
 		t.Errorf("the handler got %d messages", n)
+	}
+	if !strings.Contains(log.String(), "not the caller's order") {
+		t.Errorf("the cause is not in the log:\n%s", log)
 	}
 }
 

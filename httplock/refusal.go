@@ -56,8 +56,8 @@ func (r *Refusal) Error() string {
 // Unwrap returns the cause.
 func (r *Refusal) Unwrap() error { return r.cause }
 
-// Write sends the refusal as application/problem+json with Retry-After, or as a bare status if the
-// client has left. Nothing may have been written before.
+// Write sends the refusal as application/problem+json with the headers of [Refusal.Advise], or as a
+// bare status if the client has left. Nothing may have been written before.
 func (r *Refusal) Write(w http.ResponseWriter) {
 	r.Advise(w.Header())
 	if r.Status == StatusClientGone {
@@ -71,8 +71,13 @@ func (r *Refusal) Write(w http.ResponseWriter) {
 	_, _ = w.Write(body) // the client may have left
 }
 
-// Advise sets the Retry-After header, rounded up to seconds, if there is a delay to advise.
+// Advise sets the Retry-After header, rounded up to seconds, if there is a delay to advise. For a
+// completed request it also sets "X-Should-Retry: false". Many generated clients repeat every 409 that
+// lacks it, and after a cooldown the work would run again.
 func (r *Refusal) Advise(header http.Header) {
+	if r.Type == TypeCompleted {
+		header.Set("X-Should-Retry", "false")
+	}
 	if r.RetryAfter > 0 {
 		seconds := (r.RetryAfter + time.Second - 1) / time.Second
 		header.Set("Retry-After", strconv.FormatInt(int64(seconds), 10))
@@ -89,9 +94,12 @@ func (r *Refusal) MarshalJSON() ([]byte, error) {
 	}{r.Type, r.Title, r.Status, r.Detail})
 }
 
+// handlerGuard rejects requests on behalf of handlers. They share it, and so the rate of its log.
+var handlerGuard admit.Guard
+
 // RefusalOf returns the response that the middleware would give for err. It is for handlers that use
-// the core API or package sqllock, and ctx is the request's context. It logs outages and programming
-// errors.
+// the core API or package sqllock, and ctx is the request's context. It logs outages, programming
+// errors and the errors of custom key functions.
 //
 // It knows the errors of core and of this package's key functions, and sqllock.ErrMismatch. The error
 // of a custom [KeyFunc] is a 400 if it wraps [core.ErrInvalidKey] or an error of net/http about the
@@ -102,9 +110,9 @@ func RefusalOf(ctx context.Context, err error) *Refusal {
 	switch {
 	case errors.As(err, &rejection):
 	case isRequestError(err):
-		rejection = new(admit.Guard).RefuseKey(ctx, err)
+		rejection = handlerGuard.RefuseKey(ctx, err)
 	default:
-		rejection = new(admit.Guard).Refuse(ctx, err)
+		rejection = handlerGuard.Refuse(ctx, err)
 	}
 
 	// A mismatch must not be stored as the response to its key, whatever WithSuccess says.
@@ -135,7 +143,7 @@ func isRequestError(err error) bool {
 // RefusalOfKey returns the response that the middleware would give for any error of a [KeyFunc]. That
 // is 400, unless a key function of this package reports a more exact cause.
 func RefusalOfKey(ctx context.Context, err error) *Refusal {
-	return RefusalOf(ctx, new(admit.Guard).RefuseKey(ctx, err))
+	return RefusalOf(ctx, handlerGuard.RefuseKey(ctx, err))
 }
 
 // refusals maps each reason to its HTTP response.

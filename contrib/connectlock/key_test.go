@@ -2,6 +2,7 @@ package connectlock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 // keyRecorder is a Locker that remembers the last key.
@@ -150,5 +152,23 @@ func TestInvalidArgumentsPanic(t *testing.T) {
 			}()
 			mistake()
 		})
+	}
+}
+
+func TestCustomKey_ErrorIsLogged(t *testing.T) {
+	log := logtest.Capture(t)
+	failing := func(context.Context, any) (string, error) { return "", errors.New("no session store") }
+	s := startShop(t)
+	s.handleUnary(methodPay, func(context.Context, *request) (*response, error) { return newResponse("paid"), nil },
+		connectlock.NewInterceptor(connectlock.Named("user", failing), connectlock.WithLocker(new(keyRecorder))))
+
+	for range 3 {
+		_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))
+		if connect.CodeOf(err) != connect.CodeInvalidArgument || strings.Contains(err.Error(), "session") {
+			t.Errorf("got %v, want INVALID_ARGUMENT without the cause", err)
+		}
+	}
+	if strings.Count(log.String(), "no session store") != 1 {
+		t.Errorf("want one line with the cause, got\n%s", log)
 	}
 }

@@ -154,19 +154,25 @@ func (x *exchange) Render(err error) {
 	x.record()
 }
 
-// Detach restores the context, unless another goroutine may be using c: the handler of an inner
-// timeout, or the middlewares outside an outer one.
 func (x *exchange) Detach() {
-	if !x.stillRunning && !x.hasRequestEnded() {
+	if !x.isShared() {
 		x.c.SetContext(x.request.Context())
 	}
 }
+
+// isShared reports whether another goroutine may be using c: the handler of an inner timeout, or the
+// middlewares outside an outer one.
+func (x *exchange) isShared() bool { return x.stillRunning || x.hasRequestEnded() }
 
 // Pass implements [web.Passer].
 func (x *exchange) Pass(_ http.ResponseWriter, r *http.Request) {
 	x.request.restoreStream()
 	setContext(r.Context(), x.c)
-	defer x.Detach()
+	defer func() {
+		if !x.isShared() && x.c.Context() == r.Context() {
+			x.c.SetContext(x.request.Context())
+		}
+	}()
 
 	x.err = x.c.Next()
 	x.stillRunning = x.hasInnerTimeoutFired()

@@ -29,10 +29,15 @@ func MarkDone(c fiber.Ctx) { admit.MarkDone(c.Context()) }
 // from c.RequestCtx().
 type fiberCtxKey struct{}
 
+// lockContextKey is where c has the context that a lock has set last. A middleware may replace that by
+// one that is derived from c, and so hides it.
+type lockContextKey struct{}
+
 // setContext makes ctx, which has an admission, the context of c.
 func setContext(ctx context.Context, c fiber.Ctx) {
 	c.SetContext(ctx)
 	c.RequestCtx().SetUserValue(fiberCtxKey{}, c)
+	c.RequestCtx().SetUserValue(lockContextKey{}, ctx)
 }
 
 // Service code may get c as its context, which hides c.Context().
@@ -42,5 +47,9 @@ func init() {
 			return c.Context()
 		}
 		return nil
+	})
+	admit.RegisterUnwrapper(func(ctx context.Context) context.Context {
+		hidden, _ := ctx.Value(lockContextKey{}).(context.Context)
+		return hidden
 	})
 }

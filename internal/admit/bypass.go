@@ -22,10 +22,10 @@ var withoutKey = new(bypass)
 // Pass admits a request whose optional key is absent. Nothing is locked or stored, and the handler
 // is not detached. The admission needs neither Conclude nor Release.
 func (g *Guard) Pass(ctx context.Context) *Admission {
-	a := &Admission{guard: g, outer: ctx, ctx: ctx, bypass: withoutKey}
+	a := &Admission{guard: g, outer: revealAdmission(ctx), ctx: ctx, bypass: withoutKey}
 
 	// Such a request is never a retry, but its handler may pass its submission to sqllock.Once.
-	if keep := cmp.Or(g.Replay, g.SubmissionKeep); keep > 0 && SubmissionOf(ctx).Key == "" {
+	if keep := cmp.Or(g.Replay, g.SubmissionKeep); keep > 0 && SubmissionOf(a.outer).Key == "" {
 		a.submission = &submissionState{Submission: Submission{Key: rand.Text(), Keep: keep}}
 	}
 	return a

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
@@ -37,6 +38,7 @@ type Guard struct {
 	RefuseDegraded bool
 
 	failedOpen *outageCounter // nil without EnableFailOpen
+	keyErrors  outageCounter  // of the user's own key functions
 }
 
 // Request is what a Guard needs to know about a request.
@@ -62,7 +64,7 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 	}
 
 	first, second := g.keys(r)
-	a := &Admission{guard: g, outer: ctx, ctx: ctx}
+	a := &Admission{guard: g, outer: revealAdmission(ctx), ctx: ctx}
 	if keep := cmp.Or(g.Replay, g.SubmissionKeep); keep > 0 {
 		a.submission = &submissionState{Submission: Submission{Key: first, Fingerprint: r.Fingerprint, Keep: keep}}
 	}
@@ -138,7 +140,7 @@ func (g *Guard) Refuse(ctx context.Context, err error) *Rejection {
 func (g *Guard) RefuseKey(ctx context.Context, err error) *Rejection {
 	var key *KeyError
 	if !errors.As(err, &key) && classifyContextError(ctx, err) == nil {
-		err = &KeyError{Reason: BadKey, Text: "the request carries no usable key", Cause: err}
+		err = &KeyError{Reason: BadKey, Text: "the request carries no usable key", Cause: err, IsCustom: true}
 	}
 	return g.Refuse(ctx, err)
 }
@@ -174,5 +176,23 @@ func (g *Guard) finish(ctx context.Context, r *Rejection) *Rejection {
 	}
 
 	r.log(ctx)
+	g.logKeyError(ctx, r)
 	return r
+}
+
+// logKeyError logs the error of a user's own key function, such as a failed lookup of the session.
+// Each Guard has its own rate, so that one route's errors do not hide another's.
+func (g *Guard) logKeyError(ctx context.Context, r *Rejection) {
+	if r.Reason != BadKey {
+		return
+	}
+
+	var key *KeyError
+	if !errors.As(r.Err, &key) || !key.IsCustom {
+		return
+	}
+	if n := g.keyErrors.count(time.Now()); n > 0 {
+		slog.WarnContext(ctx, "latchkit: requests are refused, because a key function has returned an error",
+			"requests", n, "error", key.Error(), "next", "clients are told that their request is invalid: check that it is")
+	}
 }

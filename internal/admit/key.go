@@ -20,6 +20,9 @@ type KeyError struct {
 	Values []string
 	// Cause is only for logs and errors.Is. It may be nil.
 	Cause error
+	// IsCustom is set if Cause is the error of a user's own key function. It is logged, because the
+	// fault may be the server's and the client is not told.
+	IsCustom bool
 }
 
 // maxCause is how many bytes of its cause a KeyError prints. Parsers quote their whole input.

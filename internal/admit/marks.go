@@ -25,8 +25,8 @@ func mark(ctx context.Context, bit uint32) {
 var unwrappers []func(context.Context) context.Context
 
 // RegisterUnwrapper is for the init function of an adapter whose framework has a context type that
-// hides the request's context. unwrap returns the request's context, or nil for any other ctx. The
-// marks of all adapters then work with that type.
+// hides the request's context. unwrap returns a context that ctx hides, or nil for any other ctx.
+// The marks of all adapters then work with that type. Unwrappers are tried in order.
 func RegisterUnwrapper(unwrap func(ctx context.Context) context.Context) {
 	unwrappers = append(unwrappers, unwrap)
 }
@@ -38,10 +38,21 @@ func findAdmission(ctx context.Context) *Admission {
 	}
 	for _, unwrap := range unwrappers {
 		if hidden := unwrap(ctx); hidden != nil {
-			return admissionOf(hidden)
+			if a := admissionOf(hidden); a != nil {
+				return a
+			}
 		}
 	}
 	return nil
+}
+
+// revealAdmission returns ctx with the admission that a framework's context hides in it, if there is
+// one. A new admission under ctx then passes its marks on to that one.
+func revealAdmission(ctx context.Context) context.Context {
+	if a := findAdmission(ctx); a != nil && admissionOf(ctx) == nil {
+		return context.WithValue(ctx, admissionKey{}, a)
+	}
+	return ctx
 }
 
 // markedOutcome returns the outcome that Release records, and reports whether MarkDone was called.

@@ -10,15 +10,18 @@ import (
 const outageLogInterval = 10 * time.Second
 
 // outageHint is what an operator should check in an outage.
-const outageHint = "check that Redis is up, reachable, writable and not full"
+const outageHint = "check that the backend is up, reachable, writable and not full"
 
 // The counters are shared by the whole process, because they concern the backend and not one
 // middleware. denials counts the requests for which it refused the credentials or permissions.
 var outages, denials outageCounter
 
+// countersMu guards every outageCounter. They have no mutex of their own, because a Guard contains
+// one and is copied while it is set up.
+var countersMu sync.Mutex
+
 // outageCounter counts requests for which no lock could be taken.
 type outageCounter struct {
-	mu       sync.Mutex
 	logged   time.Time
 	rejected int // since logged
 }
@@ -26,8 +29,8 @@ type outageCounter struct {
 // count records one request. It returns the number of requests to log, or 0 if it is too early
 // for another line.
 func (c *outageCounter) count(now time.Time) (n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	countersMu.Lock()
+	defer countersMu.Unlock()
 
 	c.rejected++
 	if now.Sub(c.logged).Abs() < outageLogInterval {

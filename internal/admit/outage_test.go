@@ -2,6 +2,7 @@ package admit
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -48,6 +49,26 @@ func TestRefuse_LogsDenialAtBoundedRate(t *testing.T) {
 		t.Errorf("want one error, got\n%.500s", text)
 	}
 	if n := denials.count(time.Now().Add(outageLogInterval)); n != 100 {
+		t.Errorf("the next line counts %d requests, want 100", n)
+	}
+}
+
+// Both the HTTP and the RPC adapters report a key function's error through RefuseKey.
+func TestRefuseKey_LogsCustomErrorAtBoundedRate(t *testing.T) {
+	log := logtest.Capture(t)
+
+	g := &Guard{}
+	g.RefuseKey(t.Context(), Invalid("the body is not JSON", errors.New("the client's mistake")))
+	g.RefuseKey(endedBy(nil), context.Canceled)
+	for range 100 {
+		g.RefuseKey(t.Context(), errors.New("no session store"+strings.Repeat(".", 5000)))
+	}
+
+	text := log.String()
+	if strings.Count(text, "\n") != 1 || !strings.Contains(text, "level=WARN") || !strings.Contains(text, "no session store") || len(text) > 600 {
+		t.Errorf("want one short warning, got\n%.700s", text)
+	}
+	if n := g.keyErrors.count(time.Now().Add(outageLogInterval)); n != 100 {
 		t.Errorf("the next line counts %d requests, want 100", n)
 	}
 }

@@ -117,7 +117,7 @@ func (a *Admission) checkFailure(r Report) (failed bool, rejection *Rejection) {
 // MarkRejected tells every admission that ctx runs under that the request was rejected further in,
 // by another lock or with ErrMismatch. Whatever then reports that to the client is not stored.
 func MarkRejected(ctx context.Context) {
-	for a := admissionOf(ctx); a != nil; a = admissionOf(a.outer) {
+	for a := findAdmission(ctx); a != nil; a = admissionOf(a.outer) {
 		a.rejected.Store(true)
 	}
 }

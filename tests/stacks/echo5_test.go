@@ -1,9 +1,11 @@
 package stacks_test
 
 import (
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -12,6 +14,7 @@ import (
 	"github.com/labstack/echo/v5"
 	"github.com/labstack/echo/v5/middleware"
 
+	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/echo5lock"
 )
 
@@ -101,4 +104,21 @@ func unwrapEcho5(w http.ResponseWriter) *echo.Response {
 		panic(err)
 	}
 	return response
+}
+
+// Gzip sends a status without a body only when the lock has returned.
+func TestEcho5Gzip_ErrorAfterBodilessSuccess(t *testing.T) {
+	e := echo.New()
+	e.Use(middleware.Gzip())
+	e.POST("/:id", func(c *echo.Context) error {
+		return errors.Join(c.NoContent(http.StatusAccepted), errDatabase)
+	}, echo5lock.ByParam("id", echo5lock.WithLocker(locktest.New(t)), echo5lock.WithCooldown(time.Hour)))
+
+	for _, want := range []int{http.StatusAccepted, http.StatusConflict} {
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/1", nil)
+		r.Header.Set("Accept-Encoding", "gzip")
+		if e.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("got %d, want %d", w.Code, want)
+		}
+	}
 }

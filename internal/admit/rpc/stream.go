@@ -231,7 +231,9 @@ func (s *Stream) checkLaterMessage(req any) error {
 			continue
 		}
 		if err != nil || key != locked {
-			return s.rejectKey(admit.Invalid("a later message of the stream has an invalid key, or another key than the first", err))
+			invalid := admit.Invalid("a later message of the stream has an invalid key, or another key than the first", err)
+			invalid.IsCustom = err != nil && !errors.As(err, new(*admit.KeyError))
+			return s.rejectKey(invalid)
 		}
 	}
 	return nil

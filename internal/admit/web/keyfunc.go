@@ -139,7 +139,7 @@ func asKeyError(err error) error {
 	if keyErr := (*admit.KeyError)(nil); errors.As(err, &keyErr) {
 		return err
 	}
-	return admit.Invalid("the request carries no usable key", err)
+	return &admit.KeyError{Reason: admit.BadKey, Text: "the request carries no usable key", Cause: err, IsCustom: true}
 }
 
 func quoted(s string) string { return strconv.Quote(s) }

@@ -73,7 +73,8 @@ func isSafeMethod(method string) bool {
 // Passer is an [Exchange] whose adapter has optional keys.
 type Passer interface {
 	// Pass runs the handler with the framework's own writer, w, and with r in place of the
-	// framework's request. Afterwards it restores the request as Detach does, also after a panic.
+	// framework's request. Afterwards, also after a panic, it restores the request, unless a handler
+	// has replaced it or its context. Outer middlewares then see that, as they would without the lock.
 	Pass(w http.ResponseWriter, r *http.Request)
 }
 

@@ -2,6 +2,7 @@ package adaptertest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,6 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -58,6 +60,7 @@ func RunIdempotency[K, O, M any](t *testing.T, a Idempotency[K, O, M]) {
 		{"Idempotency shares its responses with By", a.testSameAsBy},
 		{"an optional user", a.testOptionalUser},
 		{"invalid arguments", a.testInvalidArguments},
+		{"the error of a key function is logged", a.testKeyErrorIsLogged},
 		{"the replay header", a.testReplayHeader},
 		{"a notification that fails with 200", a.testFailedNotification},
 		{"marks reach every middleware", a.testMarksReachEveryMiddleware},
@@ -234,6 +237,33 @@ func (a Idempotency[K, O, M]) testInvalidArguments(t *testing.T) {
 			}()
 			create()
 		}()
+	}
+}
+
+func (a Idempotency[K, O, M]) testKeyErrorIsLogged(t *testing.T) {
+	failing := a.Keys.Custom(func(*http.Request) (string, error) { return "", errors.New("no session store") })
+	opts := a.on(locktest.New(t))
+
+	for name, c := range map[string]struct {
+		middleware M
+		wantLines  int
+	}{
+		"By":               {a.By(failing, opts...), 1},
+		"Idempotency":      {a.Idempotency(a.Keys.Named("user", failing), keep, opts...), 1},
+		"WithFingerprint":  {a.Idempotency(a.user(), keep, append(opts, a.WithFingerprint(failing))...), 1},
+		"a missing header": {a.By(a.Keys.Header("Absent"), opts...), 0},
+		"malformed JSON":   {a.By(a.Keys.JSON("id"), opts...), 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := logtest.Capture(t)
+			request := step{header: fromAda, body: "{", want: "bad key"}
+			a.start(t, countRuns(), c.middleware).wantSteps(t, request, request, request)
+
+			text := log.String()
+			if strings.Count(text, "key function") != c.wantLines || strings.Count(text, "no session store") != c.wantLines {
+				t.Errorf("want %d lines with the cause, got\n%s", c.wantLines, text)
+			}
+		})
 	}
 }
 

@@ -1,0 +1,60 @@
+package echo5lock_test
+
+import (
+	"context"
+	"net/http"
+	"testing"
+
+	"github.com/labstack/echo/v5"
+
+	"github.com/latchkit/latchkit/echo5lock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+)
+
+func TestSuccess(t *testing.T) { adaptertest.RunSuccess(t, "echo5", mountChain) }
+
+func TestKeylessContext(t *testing.T) { adaptertest.RunKeylessContext(t, mountChain) }
+
+func keyOf(link adaptertest.Link) echo5lock.KeyFunc {
+	if link.IsKeyless {
+		return echo5lock.Optional(echo5lock.Header("Absent"))
+	}
+	return echo5lock.Param("id")
+}
+
+func mountChain(chain []adaptertest.Link) http.Handler {
+	middlewares := []echo.MiddlewareFunc{recoverPanics}
+	for _, link := range chain {
+		if link.Step == nil {
+			middlewares = append(middlewares, echo5lock.By(keyOf(link), options.Make(link.Lock)...))
+		} else {
+			middlewares = append(middlewares, asMiddleware(link.Step))
+		}
+	}
+
+	e := echo.New()
+	e.POST("/:id", func(*echo.Context) error { return nil }, middlewares...)
+	return e
+}
+
+func asMiddleware(step func(adaptertest.Actions)) echo.MiddlewareFunc {
+	return func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c *echo.Context) (err error) {
+			response, _ := echo.UnwrapResponse(c.Response())
+			step(adaptertest.Actions{
+				Next:       func() { err = next(c) },
+				Context:    func() context.Context { return c.Request().Context() },
+				SetContext: func(ctx context.Context) { c.SetRequest(c.Request().WithContext(ctx)) },
+				Writer:     c.Response(),
+				SetWriter:  c.SetResponse,
+				NoteStatus: func(status int) { response.Status = status },
+				NoContent:  func(status int) { err = c.NoContent(status) },
+				JSON:       func(status int) { err = c.JSON(status, "body") },
+				Error:      func(failure error) { err = failure },
+				MarkDone:   func() { echo5lock.MarkDone(c) },
+				MarkFailed: func() { echo5lock.MarkFailed(c) },
+			})
+			return err
+		}
+	}
+}
