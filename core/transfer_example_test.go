@@ -30,8 +30,11 @@ func ExampleLease_Transfer() {
 		log.Fatal(err)
 	}
 
-	// In the worker, which gets the token with its job:
+	// In the worker, which has the same prefix and gets the key and the token with its job:
 	resumed, err := locks.Resume(ctx, token)
+	if errors.Is(err, core.ErrLost) { // a redelivery: wait for the key, then check whether the job is done
+		resumed, err = locks.Acquire(ctx, "order:42", core.WithWait(time.Minute))
+	}
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -1,7 +1,10 @@
-// Package fallback keeps a service locking while Redis is down. It puts a circuit breaker in front
-// of each node of a [core.Backend]. While a breaker is open, that node's keys are locked in memory.
+// Package fallback keeps a service locking while its backend is down. It puts a circuit breaker in
+// front of each node of a [core.Backend]. While a breaker is open, that node's keys are locked in
+// memory.
 //
-//	locks, err := core.New(fallback.Wrap(core.Redis(rdb)))
+//	locks, err := core.New(fallback.Wrap(core.Redis(rdb)), core.WithPrefix("shop:lock:"))
+//
+// The [guide to the fallback] says which routes should use one. Jobs should not.
 //
 // # Guarantees
 //
@@ -20,4 +23,6 @@
 // about a second. Any other error goes to the caller, because other processes may be using the
 // server: a wrong configuration, an exhausted connection pool, missing permissions, too few
 // replicas for [core.WithReplicas], a migrating Cluster slot or a RedLock quarantine.
+//
+// [guide to the fallback]: https://github.com/latchkit/latchkit/blob/main/docs/fallback.md
 package fallback

@@ -1,5 +1,6 @@
 // Package otellock exports OpenTelemetry spans and metrics for locks. Pass its [Tracer] to
-// [core.WithTracer]. It imports only the OpenTelemetry API; the program chooses the SDK.
+// [core.WithTracer]. It imports only the OpenTelemetry API; the program chooses the SDK. The
+// [guide to observability] has the set-up, a dashboard and alerts.
 //
 // # Spans
 //
@@ -56,4 +57,6 @@
 // The first ten have the attributes latchkit.backend, latchkit.kind and latchkit.name. Fallback
 // grants have the backend, and the last three the backend and latchkit.node. No metric has the key,
 // so the number of keys does not affect the number of series. Counters start at 0.
+//
+// [guide to observability]: https://github.com/latchkit/latchkit/blob/main/docs/observability/README.md
 package otellock

@@ -1,14 +1,26 @@
 // Package gocronlock runs the jobs of gocron v2 on one of several machines.
 //
-//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 //	scheduler, err := gocron.NewScheduler()
-//	job, err := scheduler.NewJob(gocron.DurationJob(5*time.Minute), gocron.NewTask(sync), gocron.WithName("sync"),
+//	if err != nil {
+//		return err
+//	}
+//	_, err = scheduler.NewJob(gocron.DurationJob(5*time.Minute), gocron.NewTask(work), gocron.WithName("sync"),
 //		gocron.WithDistributedJobLocker(gocronlock.NewLocker(locks, 5*time.Minute)))
+//	if err != nil {
+//		return err
+//	}
+//	scheduler.Start()
+//	<-ctx.Done()
+//	return scheduler.Shutdown()
+//
+// locks is an engine from [core.New], without a fallback. Close it after the scheduler's Shutdown.
 //
 // With a [Locker], each run goes to the machine that asks first. With an [Elector], one machine is
 // the leader and runs all jobs.
 //
 // gocron does not tell a job when its lock is lost, for example while the machine is paused. If two
 // runs at once would do harm, also run the job under [core.Do] or [core.Once], whose context ends
-// with the lease.
+// with the lease. The [guide to jobs] has more examples.
+//
+// [guide to jobs]: https://github.com/latchkit/latchkit/blob/main/docs/jobs.md#gocron
 package gocronlock

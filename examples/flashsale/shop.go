@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/ginlock"
 )
 
@@ -24,7 +25,7 @@ func instance(ctx context.Context, out io.Writer, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer locks.Close(context.WithoutCancel(ctx))
+	defer demo.Close(locks)
 	core.SetDefault(locks)
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/examples/internal/demo/rpc"
 	"github.com/latchkit/latchkit/grpclock"
 )
@@ -79,7 +80,7 @@ func start(redisAddr string, lockOpts []grpclock.Option, register func(*grpc.Ser
 
 	s := &service{stop: func() {
 		server.GracefulStop()
-		_ = locks.Close(context.Background())
+		demo.Close(locks)
 		rdb.Close()
 	}}
 

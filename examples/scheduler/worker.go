@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/examples/internal/demo"
 )
 
 // runWorker gets the nightly report, and then runs jobs whenever this process is the leader. The
@@ -23,7 +24,7 @@ func runWorker(ctx context.Context, out io.Writer, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer locks.Close(context.WithoutCancel(ctx))
+	defer demo.Close(locks)
 
 	report, err := core.Once(ctx, locks, "report:"+night, 24*time.Hour, func(context.Context) (int, error) {
 		fmt.Fprintln(out, "makes", os.Getpid())

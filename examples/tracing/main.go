@@ -32,7 +32,12 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(serve(ctx, out, spans, redisAddr), spans.finish(ctx, out))
+	err = serve(ctx, out, spans, redisAddr)
+
+	// After a signal ctx has ended, and the last spans would be dropped.
+	flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	defer cancel()
+	return errors.Join(err, spans.finish(flushing, out))
 }
 
 // serve runs the shop and the order service for two payments. All spans have ended when it returns.

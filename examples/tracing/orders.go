@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/examples/internal/demo/rpc"
 	"github.com/latchkit/latchkit/grpclock"
 	"github.com/latchkit/latchkit/otellock"
@@ -70,7 +71,7 @@ func startOrders(redisAddr string, tp trace.TracerProvider, proceed <-chan struc
 	go func() { _ = server.Serve(listener) }() // returns when the server stops
 	o.stop = func() {
 		server.GracefulStop()
-		_ = locks.Close(context.Background()) // GracefulStop has waited for all holders
+		demo.Close(locks)
 		rdb.Close()
 	}
 	return o, nil

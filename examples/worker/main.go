@@ -62,7 +62,7 @@ func requestShipment(ctx context.Context, out io.Writer, redisAddr, prefix strin
 	if err != nil {
 		return "", err
 	}
-	defer locks.Close(ctx)
+	defer demo.Close(locks)
 
 	shop := newShop(locks, func(_ context.Context, body []byte) error {
 		message = string(body)

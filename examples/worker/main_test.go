@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -59,5 +60,18 @@ func TestShop_QueueFails(t *testing.T) {
 		if response.Code != http.StatusServiceUnavailable {
 			t.Errorf("status %d", response.Code)
 		}
+	}
+}
+
+func TestWorker_OtherPrefix(t *testing.T) {
+	addr := redistest.Start(t).Addr()
+	message, err := requestShipment(t.Context(), io.Discard, addr, "shop:")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var out bytes.Buffer
+	if err := runWorker(t.Context(), &out, []string{addr, "worker:", message}); !errors.Is(err, core.ErrInvalidOption) {
+		t.Errorf("got %v and the output %q, want ErrInvalidOption", err, &out)
 	}
 }

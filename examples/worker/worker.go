@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/examples/internal/demo"
 )
 
 // shipTime is how long the work takes.
@@ -26,7 +27,7 @@ func runWorker(ctx context.Context, out io.Writer, args []string) error {
 	if err != nil {
 		return err
 	}
-	defer locks.Close(context.WithoutCancel(ctx))
+	defer demo.Close(locks)
 
 	var j job
 	if err := json.Unmarshal([]byte(message), &j); err != nil {
@@ -35,8 +36,8 @@ func runWorker(ctx context.Context, out io.Writer, args []string) error {
 
 	how := "resumed the lock"
 	lease, err := locks.Resume(ctx, j.Token)
-	if errors.Is(err, core.ErrLost) || errors.Is(err, core.ErrInvalidOption) {
-		// The token is used, expired or damaged. A worker that used it may have died, so only the
+	if errors.Is(err, core.ErrLost) {
+		// The token is used or has expired. A worker that used it may have died, so only the
 		// order's own state says whether the job is done.
 		how = "found the token used, waited for the lock"
 		lease, err = locks.Acquire(ctx, j.Key, core.WithWait(time.Minute))

@@ -10,7 +10,7 @@ import (
 )
 
 // shopPages are the pages whose Go blocks become part of the package in testdata/shop.
-var shopPages = []string{"docs/recipes.md", "docs/migration.md", "docs/testing.md"}
+var shopPages = []string{"docs/recipes.md", "docs/jobs.md", "docs/migration.md", "docs/testing.md"}
 
 var shopRun = flag.String("shop.run", "", "run only the tests of testdata/shop that match this regular expression")
 
@@ -31,7 +31,7 @@ func TestShop_Behaves(t *testing.T) {
 	}
 
 	overlay := writeOverlay(t, "testdata/shop", files)
-	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-run", *shopRun, "./testdata/shop")
+	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=3m", "-run", *shopRun, "./testdata/shop")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

@@ -10,7 +10,9 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
+	"time"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/embedded"
 )
 
@@ -39,4 +41,14 @@ func Run(ctx context.Context, out io.Writer, redisAddr string, run func(context.
 		redisAddr = addr
 	}
 	return run(ctx, out, redisAddr)
+}
+
+// Close closes locks with a deadline of its own. The program's context has ended by then, and with
+// that one Close would not wait for running work to store its result.
+func Close(locks *core.Locks) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	if err := locks.Close(ctx); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+	}
 }

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"net/http/httptest"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -23,106 +25,6 @@ func withPods(t *testing.T, test func(t *testing.T)) {
 	synctest.Test(t, func(t *testing.T) {
 		startPods(t, core.Local())
 		test(t)
-	})
-}
-
-func TestHandleTask(t *testing.T) {
-	withPods(t, func(t *testing.T) {
-		runs, requeued := countWork(0), 0
-		requeue := func(time.Duration) error { requeued++; return nil }
-
-		release := hold(t, "account:7")
-		wantError(t, handleTask(t.Context(), "7", requeue), nil)
-		wantEqual(t, "runs while the key is busy", runs.Load(), 0)
-		release()
-		wantError(t, handleTask(t.Context(), "7", requeue), nil)
-		wantEqual(t, "runs", runs.Load(), 1)
-
-		defer hold(t, "inner")()
-		work = func(ctx context.Context) error {
-			return core.Do(ctx, locks, "inner", func(context.Context) error { return nil })
-		}
-		wantError(t, handleTask(t.Context(), "7", requeue), core.ErrNotAcquired)
-		wantEqual(t, "requeued tasks", requeued, 1)
-	})
-}
-
-func TestHandleMessage(t *testing.T) {
-	withPods(t, func(t *testing.T) {
-		runs := countWork(time.Second, errWork)
-		first := make(chan error)
-		go func() { first <- handleMessage(t.Context(), "m1") }()
-		synctest.Wait()
-
-		wantError(t, handleMessage(onPod(t.Context(), 1), "m1"), core.ErrNotAcquired)
-		wantError(t, <-first, errWork)
-		wantError(t, handleMessage(onPod(t.Context(), 1), "m1"), nil)
-		wantError(t, handleMessage(t.Context(), "m1"), nil)
-		wantEqual(t, "a message without an id is refused", handleMessage(t.Context(), "") != nil, true)
-		wantEqual(t, "runs", runs.Load(), 2)
-	})
-}
-
-func TestRunScheduler(t *testing.T) {
-	withPods(t, func(t *testing.T) {
-		var runs [2]atomic.Int32
-		work = func(ctx context.Context) error {
-			runs[ctx.Value(podKey{}).(int)].Add(1)
-			time.Sleep(20 * time.Second)
-			return nil
-		}
-		start := func(pod int) (stop func()) {
-			ctx, cancel := context.WithCancel(onPod(t.Context(), pod))
-			ended := make(chan error)
-			go func() { ended <- runScheduler(ctx) }()
-			synctest.Wait()
-			return func() { cancel(); wantError(t, <-ended, context.Canceled) }
-		}
-		stopLeader, stopStandby := start(0), start(1)
-		defer stopStandby()
-
-		time.Sleep(3*time.Minute + time.Second)
-		began := time.Now()
-		stopLeader()
-		wantEqual(t, "the leader's wait for its job", time.Since(began), 19*time.Second)
-		wantEqual(t, "runs of the leader", runs[0].Load(), 3)
-		wantEqual(t, "runs of the standby", runs[1].Load(), 0)
-
-		time.Sleep(2*time.Minute + 30*time.Second)
-		wantEqual(t, "runs after the takeover", runs[1].Load(), 2)
-	})
-}
-
-func TestSubmitJob(t *testing.T) {
-	withPods(t, func(t *testing.T) {
-		var key, token string
-		queueErr := errWork
-		r := gin.New()
-		r.POST("/:order", ginlock.ByParam("order"), func(c *gin.Context) {
-			err := submitJob(c.Request.Context(), func(k, tok string) error { key, token = k, tok; return queueErr })
-			wantError(t, err, queueErr)
-			c.Status(http.StatusAccepted)
-		})
-
-		send(t.Context(), r, "/42", "")
-		wantEqual(t, "held after the queue failed", isHeld(t, "order:42"), false)
-		queueErr = nil
-		wantEqual(t, "first request", send(t.Context(), r, "/42", "").Code, http.StatusAccepted)
-		wantEqual(t, "request while the job is queued", send(t.Context(), r, "/42", "").Code, http.StatusConflict)
-
-		runs, worker := countWork(time.Second), onPod(t.Context(), 1)
-		first := make(chan error)
-		go func() { first <- handleJob(worker, key, token) }()
-		synctest.Wait()
-		wantError(t, handleJob(t.Context(), key, token), core.ErrNotAcquired)
-		wantError(t, <-first, nil)
-		wantEqual(t, "held after the job", isHeld(t, "order:42"), false)
-
-		wantError(t, handleJob(worker, key, token), nil)
-		wantEqual(t, "runs, with that of a used token", runs.Load(), 2)
-
-		wantError(t, handleJob(worker, key, token[:10]), nil)
-		wantEqual(t, "runs, with that of a damaged token", runs.Load(), 3)
 	})
 }
 
@@ -197,7 +99,7 @@ func TestAccessToken(t *testing.T) {
 func TestLimitByPlan(t *testing.T) {
 	withPods(t, func(t *testing.T) {
 		r := gin.New()
-		r.POST("/:plan", func(c *gin.Context) { c.Set("plan", c.Param("plan")) }, limitByPlan(userHeader),
+		r.Any("/:plan", func(c *gin.Context) { c.Set("plan", c.Param("plan")) }, limitByPlan(userHeader),
 			func(*gin.Context) { time.Sleep(time.Second) })
 
 		var requests sync.WaitGroup
@@ -215,6 +117,11 @@ func TestLimitByPlan(t *testing.T) {
 			wantEqual(t, "Retry-After", resp.Header().Get("Retry-After"), "1")
 		}
 		wantEqual(t, "no user", send(t.Context(), r, "/free", "").Code, http.StatusBadRequest)
+
+		get, resp := httptest.NewRequest(http.MethodGet, "/free", nil), httptest.NewRecorder()
+		get.Header.Set("User", "free")
+		r.ServeHTTP(resp, get)
+		wantEqual(t, "a GET over the limit", resp.Code, http.StatusTooManyRequests)
 	})
 }
 
@@ -243,6 +150,9 @@ func TestEnvelope(t *testing.T) {
 		wantBody(`{"code":7,"msg":"declined"}`)
 		wantBody(`{"code":0}`)
 		wantBody(`{"code":0}`)
+
+		anonymous := send(t.Context(), r, "/42", "amount=5", "Idempotency-Key", "click")
+		wantEqual(t, "an anonymous request is rejected", strings.HasPrefix(anonymous.Body.String(), `{"code":400,`), true)
 		wantEqual(t, "runs", runs.Load(), 2)
 	})
 }
@@ -262,6 +172,8 @@ func TestRouteNotifications(t *testing.T) {
 			wantEqual(t, "response", resp.Body.String(), want)
 		}
 		wantEqual(t, "no signature", send(t.Context(), r, "/notify", "notify_id=n1").Code, http.StatusForbidden)
+		wantEqual(t, "no body", send(t.Context(), r, "/notify", "").Code, http.StatusForbidden)
+		wantEqual(t, "no id", send(t.Context(), r, "/notify", "sign=1").Code, http.StatusBadRequest)
 		wantEqual(t, "runs", runs.Load(), 2)
 	})
 }
@@ -287,7 +199,7 @@ func TestSendCode(t *testing.T) {
 func TestOpenLocks(t *testing.T) {
 	server := miniredis.RunT(t)
 	server.RequireAuth("secret")
-	engine, shutdown, err := openLocks(server.Addr(), "secret")
+	engine, closeLocks, err := openLocks(server.Addr(), "secret")
 	wantError(t, err, nil)
 
 	wantError(t, core.Do(t.Context(), engine, "order:42", func(context.Context) error {
@@ -295,7 +207,21 @@ func TestOpenLocks(t *testing.T) {
 		return nil
 	}), nil)
 
-	wantError(t, shutdown(t.Context()), nil)
+	// Work that finishes during the shutdown is still recorded.
+	started, ended := make(chan struct{}), make(chan error, 1)
+	go func() {
+		_, err := core.Once(t.Context(), engine, "message:m1", time.Hour, func(ctx context.Context) (bool, error) {
+			close(started)
+			<-ctx.Done()
+			return true, nil
+		})
+		ended <- err
+	}()
+	<-started
+	wantError(t, closeLocks(), nil)
+	wantError(t, <-ended, nil)
+	wantEqual(t, "the result is in Redis", server.Exists("shop:lock:message:m1"), true)
+
 	_, err = engine.Acquire(t.Context(), "order:42")
 	wantError(t, err, core.ErrClosed)
 }

@@ -1,0 +1,172 @@
+package shop
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+)
+
+// runOnPod runs fn in a goroutine. stop ends its context, as SIGTERM would, and returns its error.
+func runOnPod(t *testing.T, pod int, fn func(ctx context.Context, locks *core.Locks) error) (stop func() error) {
+	ctx, cancel := context.WithCancel(onPod(t.Context(), pod))
+	ended := make(chan error, 1)
+	go func() { ended <- fn(ctx, locks[pod]) }()
+	synctest.Wait()
+	return func() error { cancel(); return <-ended }
+}
+
+// The fake clock starts at midnight.
+func TestJobs_AtMidnight(t *testing.T) {
+	job := func(ctx context.Context) error {
+		//docs:block docs/jobs.md "invoices:"
+		return err
+	}
+	withPods(t, func(t *testing.T) {
+		runs := countWork(0)
+		time.Sleep(24*time.Hour - time.Second) // this pod's clock is slow
+		wantError(t, job(t.Context()), nil)
+		time.Sleep(2 * time.Second)
+		wantError(t, job(onPod(t.Context(), 1)), nil)
+		wantEqual(t, "runs in one night", runs.Load(), 1)
+
+		time.Sleep(24 * time.Hour)
+		wantError(t, job(t.Context()), nil)
+		wantEqual(t, "runs in two nights", runs.Load(), 2)
+	})
+}
+
+func TestJobs_TimeBetweenRuns(t *testing.T) {
+	job := func(ctx context.Context) error {
+		//docs:block docs/jobs.md "newsletter"
+		return err
+	}
+	withPods(t, func(t *testing.T) {
+		runs := countWork(0)
+		for i := range 5 { // at 0, 4, 8, 12 and 16 minutes
+			wantError(t, job(onPod(t.Context(), i%2)), nil)
+			time.Sleep(4 * time.Minute)
+		}
+		wantEqual(t, "runs", runs.Load(), 2)
+	})
+}
+
+func TestJobs_NoOverlap(t *testing.T) {
+	skipping := func(ctx context.Context, locks *core.Locks) error {
+		//docs:block docs/jobs.md busy.Key == "import"
+		return err
+	}
+	waiting := func(ctx context.Context, locks *core.Locks) error {
+		//docs:block docs/jobs.md "import:"+hour
+		return err
+	}
+	withPods(t, func(t *testing.T) {
+		runs := countWork(70 * time.Minute)
+		first := runOnPod(t, 0, waiting)
+		time.Sleep(time.Hour)
+		wantError(t, skipping(t.Context(), locks[1]), nil)
+		wantEqual(t, "runs after the skipped one", runs.Load(), 1)
+
+		began := time.Now()
+		wantError(t, waiting(t.Context(), locks[1]), nil)
+		wantEqual(t, "the wait and the run", time.Since(began).Round(time.Minute), 80*time.Minute)
+		wantError(t, first(), nil)
+	})
+}
+
+func TestJobs_Lead(t *testing.T) {
+	lead := func(ctx context.Context, locks *core.Locks) error {
+		//docs:block docs/jobs.md core.Lead(ctx, locks, "jobs"
+		return err
+	}
+	withPods(t, func(t *testing.T) {
+		runs := countWork(0)
+		stopLeader, stopStandby := runOnPod(t, 0, lead), runOnPod(t, 1, lead)
+		time.Sleep(150 * time.Second)
+		wantEqual(t, "runs of the leader", runs.Load(), 3)
+
+		wantError(t, stopLeader(), context.Canceled)
+		time.Sleep(time.Second)
+		wantEqual(t, "runs after the takeover", runs.Load(), 4)
+		wantError(t, stopStandby(), context.Canceled)
+	})
+}
+
+func TestRunScheduler(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		var runs [2]atomic.Int32
+		work = func(ctx context.Context) error {
+			runs[ctx.Value(podKey{}).(int)].Add(1)
+			time.Sleep(20 * time.Second)
+			return nil
+		}
+		start := func(pod int) (stop func()) {
+			ctx, cancel := context.WithCancel(onPod(t.Context(), pod))
+			ended := make(chan error)
+			go func() { ended <- runScheduler(ctx) }()
+			synctest.Wait()
+			return func() { cancel(); wantError(t, <-ended, context.Canceled) }
+		}
+		stopLeader, stopStandby := start(0), start(1)
+		defer stopStandby()
+
+		time.Sleep(3*time.Minute + time.Second)
+		began := time.Now()
+		stopLeader()
+		wantEqual(t, "the leader's wait for its job", time.Since(began), 19*time.Second)
+		wantEqual(t, "runs of the leader", runs[0].Load(), 3)
+		wantEqual(t, "runs of the standby", runs[1].Load(), 0)
+
+		time.Sleep(2*time.Minute + 30*time.Second)
+		wantEqual(t, "runs after the takeover", runs[1].Load(), 2)
+	})
+}
+
+func TestGocron(t *testing.T) {
+	for name, schedule := range map[string]func(ctx context.Context, locks *core.Locks) error{
+		"locker": func(ctx context.Context, locks *core.Locks) error {
+			//docs:block docs/jobs.md gocronlock.NewLocker(
+			return nil
+		},
+		"elector": func(ctx context.Context, locks *core.Locks) error {
+			//docs:block docs/jobs.md gocronlock.NewElector(
+			return nil
+		},
+		"package comment": func(ctx context.Context, locks *core.Locks) error {
+			//docs:block contrib/gocronlock/doc.go gocronlock.NewLocker(
+			return nil
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPods(t, func(t *testing.T) {
+				// gocron's Shutdown spins while it waits, which stops the fake clock, so the job must end
+				// with its context.
+				var runs, interrupted atomic.Int32
+				work = func(ctx context.Context) error {
+					runs.Add(1)
+					select {
+					case <-time.After(5 * time.Second):
+					case <-ctx.Done():
+						interrupted.Add(1)
+					}
+					return nil
+				}
+				stopFirst := runOnPod(t, 0, schedule)
+				time.Sleep(time.Minute)
+				stopSecond := runOnPod(t, 1, schedule)
+				time.Sleep(14*time.Minute + time.Second)
+				wantEqual(t, "runs in 15 minutes", runs.Load(), 3)
+
+				wantError(t, stopFirst(), nil)
+				wantEqual(t, "jobs that the shutdown has stopped", interrupted.Load(), 1)
+
+				time.Sleep(7 * time.Minute)
+				wantEqual(t, "the second pod has taken over", runs.Load() > 3, true)
+				wantError(t, stopSecond(), nil)
+			})
+		})
+	}
+}
