@@ -25,17 +25,20 @@
 //	latchkit.max_wait        the value of core.WithWait, unless it is 0 or core.Forever
 //	latchkit.fence           the fencing token, if acquired; 0 if degraded
 //	latchkit.degraded, latchkit.handoff, latchkit.reentry, latchkit.completed   each if true
+//	latchkit.resumed         true for a call of Resume, also a failed one
 //	error.type               the class of the error, such as unavailable or lost
 //
 // A renewal ends with latchkit.ttl and latchkit.slack, the time left on the lease. A release ends
-// with latchkit.handoff if true. Durations are in seconds.
+// with latchkit.handoff and latchkit.transferred (by Transfer), each if true. Durations are in
+// seconds.
 //
 // The events latchkit.wait.start and latchkit.wait.end enclose the wait for another holder. A link
 // has the attribute latchkit.link: acquire on a release or renewal, and holder on an acquire that
 // found the lock held (see [WithHolderLink]).
 //
-// The status of a span is Error if the backend failed or the lock was lost. Contention, a fallback
-// and a caller that gives up are not errors. Error texts are not exported, because they may quote keys.
+// The status of a span is Error if the backend failed or the lock was lost. Contention, a used
+// or expired transfer token, a fallback, a caller that gives up and a wait that Close ends are not
+// errors. Error texts are not exported, because they may quote keys.
 //
 // # Metrics
 //
