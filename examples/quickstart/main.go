@@ -3,44 +3,98 @@
 //
 //	go run ./examples/quickstart                        on an embedded Redis, sending requests to itself
 //	go run ./examples/quickstart -redis localhost:6379  the same on a real one
+//	go run ./examples/quickstart -postgres DSN          the same on PostgreSQL, without Redis
 //	go run ./examples/quickstart -serve :8080           stay up, for curl
 package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"os/signal"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"text/tabwriter"
 	"time"
 
 	"github.com/gin-gonic/gin"
+	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver pgx
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/pglock"
 )
 
 var serve = flag.String("serve", "", "stay up on this `address`, such as :8080, instead of sending requests to itself")
 
-func main() { demo.Main(run) }
+func main() {
+	redisAddr := flag.String("redis", "", "`host:port` of a Redis; an embedded one unless this or -postgres is set")
+	dsn := flag.String("postgres", "", "`DSN` of a PostgreSQL to use instead of Redis, such as postgres://user:password@localhost/shop")
+	flag.Parse()
 
-func run(ctx context.Context, out io.Writer, redisAddr string) error {
-	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1})
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := start(ctx, os.Stdout, *redisAddr, *dsn); err != nil {
+		fmt.Fprintln(os.Stderr, "quickstart:", err)
+		os.Exit(1)
+	}
+}
+
+// start runs the service on the backend that the flags name.
+func start(ctx context.Context, out io.Writer, redisAddr, dsn string) error {
+	switch {
+	case dsn == "":
+		return demo.Run(ctx, out, redisAddr, runOnRedis)
+	case redisAddr != "":
+		return errors.New("-redis and -postgres: give only one of them")
+	default:
+		return runOnPostgres(ctx, out, dsn)
+	}
+}
+
+func runOnRedis(ctx context.Context, out io.Writer, addr string) error {
+	rdb := redis.NewClient(&redis.Options{Addr: addr, DialerRetries: 1})
 	defer rdb.Close()
+	return run(ctx, out, core.Redis(rdb))
+}
 
-	prefix := "quickstart:lock:" // avoids your own keys on a real Redis
+func runOnPostgres(ctx context.Context, out io.Writer, dsn string) error {
+	if err := createTable(ctx, dsn); err != nil {
+		return fmt.Errorf("-postgres: cannot create the table latchkit_locks: %w", err)
+	}
+	return run(ctx, out, pglock.Backend("pgx", dsn))
+}
+
+// createTable stands for a service's migrations.
+func createTable(ctx context.Context, dsn string) error {
+	db, err := sql.Open("pgx", dsn)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	_, err = db.ExecContext(ctx, pglock.Schema())
+	return err
+}
+
+func run(ctx context.Context, out io.Writer, backend core.Backend) error {
+	prefix := "quickstart:lock:" // avoids your own keys on a real server
 	if *serve == "" {
 		prefix += time.Now().Format("150405.000000:") // and the cooldowns of an earlier run
 	}
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix(prefix))
+	locks, err := core.New(backend, core.WithPrefix(prefix))
 	if err != nil {
 		return err
 	}
@@ -65,7 +119,7 @@ func service() http.Handler {
 	r := gin.New()
 	r.Use(gin.Recovery())
 
-	// One payment of an order runs at a time, on all machines that share the Redis. After a success,
+	// One payment of an order runs at a time, on all machines that share the server. After a success,
 	// further ones are rejected for a minute. examples/payments also survives crashes.
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithCooldown(time.Minute)), pay)
 

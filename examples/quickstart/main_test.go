@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
@@ -22,19 +21,19 @@ var handledTwice = regexp.MustCompile(`order 42: ([2-9]|\d\d) handled`)
 // The embedded server compiles a script for every call, so on a starved machine it cannot serve the
 // burst before the requests time out.
 func TestRun_EmbeddedRedis(t *testing.T) {
-	redistest.RetryIfStarved(t, func(t testing.TB) { checkOutput(t, "") })
+	redistest.RetryIfStarved(t, func(t testing.TB) { checkOutput(t, "", "") })
 }
 
 // The second run must not be rejected by the first one's cooldowns.
 func TestRun_RealRedis(t *testing.T) {
 	addr := redistest.Start(t).Addr()
-	checkOutput(t, addr)
-	checkOutput(t, addr)
+	checkOutput(t, addr, "")
+	checkOutput(t, addr, "")
 }
 
-func checkOutput(t testing.TB, addr string) {
+func checkOutput(t testing.TB, redisAddr, dsn string) {
 	var out bytes.Buffer
-	err := demo.Run(t.Context(), &out, addr, run)
+	err := start(t.Context(), &out, redisAddr, dsn)
 	if handledTwice.Match(out.Bytes()) {
 		redistest.Strict(t).Errorf("order 42 was paid more than once:\n%s", &out)
 	}
@@ -58,7 +57,7 @@ func TestRun_GracefulShutdown(t *testing.T) {
 	printed, out := io.Pipe()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- run(ctx, out, rdb.Options().Addr)
+		ended <- runOnRedis(ctx, out, rdb.Options().Addr)
 		out.Close()
 	}()
 	var addr string
