@@ -19,6 +19,11 @@
 //   - Anything else, such as a slow or lost reply, an exhausted pool or a read-only replica:
 //     [ErrInconclusive]. The call fails, and no fallback takes over.
 //
+// After a failed Acquire the engine repeats Release for up to a minute, unless the error shows that
+// nothing was granted. So pass an [ErrUnsent] to [Inconclusive] for a request that was not sent
+// although the server may be up. Wrap the cause with %w, because a fallback recognizes a refused
+// connection by its *net.OpError.
+//
 // Never report a failure as [ErrNotAcquired] or [ErrLost]. That happens easily with a client library
 // that repeats a request after a lost reply: the second Release finds the key free.
 //

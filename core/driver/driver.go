@@ -44,7 +44,8 @@ type Backend interface {
 	Watch(key Key, wake func(turn string)) (stop func())
 
 	// Close frees the resources that the backend opened itself, such as a subscription. The
-	// backend reopens them if it is used again.
+	// backend reopens them if it is used again. Every engine over the backend calls Close, possibly
+	// while another engine's calls are running.
 	Close() error
 }
 
@@ -102,7 +103,8 @@ type Hold struct {
 	Resumed bool
 
 	// Replicas is the number of replicas that must acknowledge the hold within ReplicaTimeout.
-	// Otherwise Acquire fails.
+	// Otherwise Acquire fails. So does a Release that completes the key or ends a parked hold, with
+	// ErrUnavailable.
 	Replicas       int
 	ReplicaTimeout time.Duration
 
