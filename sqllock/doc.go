@@ -1,9 +1,9 @@
 // Package sqllock makes work commit exactly once, by keeping a record of it in the work's own SQL
 // transaction.
 //
-// Redis keeps concurrent duplicates off the database and replays responses, but it cannot know
-// whether a transaction committed. If a process dies between its commit and its response, only the
-// database can tell the retry that the work is done.
+// A lock keeps concurrent duplicates off the database and replays responses, but it cannot know
+// whether a transaction committed, even if it is kept in the same PostgreSQL. If a process dies
+// between its commit and its response, only the record can tell the retry that the work is done.
 //
 //	in := sqllock.Postgres.Tx(tx)
 //	payment, err := sqllock.Once(ctx, in, sqllock.SubmissionOf(ctx), func() (Payment, error) {
@@ -18,7 +18,8 @@
 //	return tx.Commit()
 //
 // [Once] stops a retry from repeating committed work. [Fence] stops a stale holder of a lock from
-// writing. Neither replaces the other.
+// writing. Neither replaces the other. [Payments and idempotency] has a complete handler, and
+// [Fencing tokens] explains Fence.
 //
 // The package works with PostgreSQL, MySQL, MariaDB and SQLite, through database/sql, GORM and
 // pgx, and imports no driver. It uses one table, which the application creates with
@@ -46,4 +47,7 @@
 // error cannot commit. [Managed] leaves the rollback to the transaction's owner. The driver's error
 // stays reachable through [errors.As]. After a serialization failure or a deadlock, run the whole
 // transaction again.
+//
+// [Payments and idempotency]: https://github.com/latchkit/latchkit/blob/main/docs/payments.md
+// [Fencing tokens]: https://github.com/latchkit/latchkit/blob/main/docs/fencing.md
 package sqllock

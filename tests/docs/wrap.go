@@ -74,6 +74,8 @@ var (
 	postPayment func(http.Handler) *httptest.ResponseRecorder
 	payOnce     func(ctx context.Context, order string) (int64, error)
 )
+
+var openTestDatabase func(*testing.T) *sql.DB
 `,
 }
 

@@ -2,56 +2,18 @@ package shop
 
 import (
 	"context"
-	"database/sql"
 	"net/http"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/alicebob/miniredis/v2"
+	"github.com/gin-gonic/gin"
 	"github.com/redis/go-redis/v9"
-	_ "modernc.org/sqlite"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/sqllock"
+	"github.com/latchkit/latchkit/ginlock"
 )
-
-var openDatabase = sync.OnceValues(func() (*sql.DB, error) {
-	db, err := sql.Open("sqlite", ":memory:")
-	if err != nil {
-		return nil, err
-	}
-	db.SetMaxOpenConns(1) // each connection to :memory: is a database of its own
-	_, err = db.Exec(sqllock.SQLite.Schema())
-	return db, err
-})
-
-var receipts int64
-
-// payOnce is the function of docs/payments.md, on SQLite and with a counter for its payments.
-func payOnce(ctx context.Context, _ string) (int64, error) {
-	db, err := openDatabase()
-	if err != nil {
-		return 0, err
-	}
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return 0, err
-	}
-	defer tx.Rollback()
-
-	in := sqllock.SQLite.Tx(tx)
-	receipt, err := sqllock.Once(ctx, in, sqllock.SubmissionOf(ctx), func() (int64, error) {
-		lease, _ := core.FromContext(ctx)
-		receipts++
-		return receipts, sqllock.Fence(ctx, in, lease)
-	})
-	if err != nil {
-		return 0, err
-	}
-	return receipt, tx.Commit()
-}
 
 // startMiniredis starts the pods on a miniredis whose clock does not run.
 func startMiniredis(t *testing.T) *miniredis.Miniredis {
@@ -83,4 +45,36 @@ func TestMiniredis_FastForward(t *testing.T) {
 	locktest.Lose(t, locks[0], "order:42")
 	wantError(t, context.Cause(lease.Context()), core.ErrLost)
 	wantError(t, core.Do(t.Context(), locks, "order:42", func(context.Context) error { return nil }), nil)
+}
+
+// Only a closed server is an outage, and a request that fails open has no lease.
+func TestMiniredis_FailOpen(t *testing.T) {
+	for name, test := range map[string]struct {
+		fail func(*miniredis.Miniredis, *redis.Client)
+		want string
+	}{
+		"no failure":    {func(*miniredis.Miniredis, *redis.Client) {}, "with a lease"},
+		"closed server": {func(s *miniredis.Miniredis, _ *redis.Client) { s.Close() }, "without a lease"},
+		"SetError":      {func(s *miniredis.Miniredis, _ *redis.Client) { s.SetError("down") }, "not at all"},
+		"closed client": {func(_ *miniredis.Miniredis, c *redis.Client) { _ = c.Close() }, "not at all"},
+	} {
+		server := miniredis.RunT(t)
+		rdb := redis.NewClient(&redis.Options{Addr: server.Addr(), DialerRetries: 1})
+		engine, err := core.New(core.Redis(rdb))
+		wantError(t, err, nil)
+
+		ran, r := "not at all", gin.New()
+		r.POST("/:order", ginlock.ByParam("order", ginlock.WithLocker(engine), ginlock.WithFailOpen()), func(c *gin.Context) {
+			ran = "without a lease"
+			if _, ok := core.FromContext(c.Request.Context()); ok {
+				ran = "with a lease"
+			}
+		})
+		test.fail(server, rdb)
+		send(t.Context(), r, "/42", "")
+		wantEqual(t, name+": the handler ran", ran, test.want)
+
+		wantError(t, engine.Close(t.Context()), nil)
+		_ = rdb.Close()
+	}
 }
