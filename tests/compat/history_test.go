@@ -12,16 +12,19 @@ import (
 
 const rootModule = "github.com/latchkit/latchkit"
 
-// The commits that count as released. Their names give the storage format that they introduced.
+// The commits that count as released. Their names say what they introduced.
 const (
 	format1Release = "95b3d6e48e7e4d9662c7e88368a6588603b13602"
 	format2Release = "48eb7b77786d2e1442e2b93cb895e9c703afd9f2"
 
 	sqlFormat1Release = "4813fa4daeeea59f623cdca6ea17e479bf6acbbd"
+
+	// transferRelease has Redis format 2 and SQL format 1.
+	transferRelease = "c5a0f0f6f9761d4634483581531938852980ada2"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {

@@ -2,6 +2,7 @@ package compat
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,11 +10,62 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
+// transferReleases are the releases that have Transfer and Resume.
+var transferReleases = []string{transferRelease}
+
+// A token waits in a queue during a rolling upgrade, so either side resumes the other's token.
+func TestTransfer_TokenOfAnotherRelease(t *testing.T) {
+	t.Parallel()
+
+	files := []string{"main.go", "transfer.go"}
+	newBinary := buildPeer(t, repository(t), files...)
+
+	forEachRelease(t, transferReleases, func(t *testing.T, releaseDir string) {
+		oldBinary := buildPeer(t, releaseDir, files...)
+
+		for _, backend := range []string{"redis", "cluster"} {
+			t.Run(backend, func(t *testing.T) {
+				d := startDeployment(t, backend)
+				older := startPeer(t, oldBinary, "old", d.backend, d.addrs)
+				newer := startPeer(t, newBinary, "new", d.backend, d.addrs)
+
+				for _, mode := range []string{"exclusive", "shared"} {
+					t.Run(mode+"/old_then_new", func(t *testing.T) { testTransfer(t, older, newer, mode+"1", mode) })
+					t.Run(mode+"/new_then_old", func(t *testing.T) { testTransfer(t, newer, older, mode+"2", mode) })
+				}
+			})
+		}
+	})
+}
+
+// testTransfer checks that b resumes a's token once, and that the key is locked all the while.
+func testTransfer(t *testing.T, a, b *peer, key, mode string) {
+	lease := a.acquire(t, key, mode)
+	token := a.want(t, "ok", "transfer", request{Lease: lease.Lease}).Value
+	b.want(t, "busy", "acquire", request{Key: key})
+
+	resumed := b.want(t, "ok", "resume", request{Token: token})
+	if mode == "exclusive" && resumed.Fence != lease.Fence+1 {
+		t.Errorf("fencing token %d after %d", resumed.Fence, lease.Fence)
+	}
+	for _, p := range []*peer{a, b} {
+		if got := p.send("resume", request{Token: token}).Outcome; !strings.Contains(got, "already used") {
+			t.Errorf("%s resumed a used token: %q", p.name, got)
+		}
+	}
+	a.want(t, "busy", "acquire", request{Key: key})
+
+	b.release(t, resumed)
+	if next := a.acquire(t, key, "exclusive"); next.Fence <= resumed.Fence {
+		t.Errorf("fencing token %d after %d", next.Fence, resumed.Fence)
+	}
+}
+
 // A release without Transfer sees a transferred key as held, and gets it after the worker.
 func TestTransfer_BesideOlderRelease(t *testing.T) {
 	t.Parallel()
 
-	forEachRelease(t, compatibleReleases, func(t *testing.T, releaseDir string) {
+	forEachRelease(t, []string{format2Release, sqlFormat1Release}, func(t *testing.T, releaseDir string) {
 		server := redistest.Start(t)
 		older := startPeer(t, buildPeer(t, releaseDir, "main.go", "replay.go"), "old", "redis", []string{server.Addr()})
 		locks, err := core.New(core.Redis(server.Client()), core.WithPrefix("shop:"), core.WithLabel("new"))

@@ -1,6 +1,6 @@
 // Peer is a service whose locks a test controls over HTTP. The tests of package compat build it
 // against several releases, so main.go uses only the API of 95b3d6e, replay.go only that of
-// 48eb7b7, and nested.go and sql.go only that of 4813fa4.
+// 48eb7b7, nested.go and sql.go only that of 4813fa4, and transfer.go only that of c5a0f0f.
 //
 // It prints its address and runs until its standard input is closed.
 package main
@@ -166,12 +166,17 @@ func (p *peer) acquire(ctx context.Context, req request) (response, error) {
 	if err != nil {
 		return response{}, err
 	}
+	return p.register(lease), nil
+}
 
+// register gives a lease the id by which later commands name it.
+func (p *peer) register(lease *core.Lease) response {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	id := strconv.Itoa(len(p.leases))
 	p.leases[id] = lease
-	return response{Lease: id, Fence: lease.Fence()}, nil
+	return response{Lease: id, Fence: lease.Fence()}
 }
 
 func (p *peer) lease(id string) *core.Lease {
