@@ -1,17 +1,27 @@
 // Package echolock locks echo v4 handlers by a key from the request. Two requests for the same
 // order never run concurrently, on any instance that shares the backend.
 //
-//	e.POST("/orders/:order/pay", pay, echolock.ByParam("order"))
+//	locks, err := core.New(core.Redis(rdb))
+//	if err != nil {
+//		log.Fatal(err)
+//	}
+//	core.SetDefault(locks) // or pass WithLocker(locks) to each middleware
+//
+//	e.POST("/orders/:order/pay", pay, auth, echolock.ByParam("order"))
 //
 // The key names the resource. It is "order:42" on every route with that parameter, so a payment
 // excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
+// The lock stops concurrent duplicates only. [Idempotency] also replays the first response to a retry
+// with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
+// [Duplicate submissions].
+//
 // # Placement
 //
 // Use the middleware on a route, a group or the instance. Put it after recovery and authentication,
 // so that unauthorized callers cannot take the lock, and after timeouts, so that they end the wait.
-// A request that matches no route passes through. docs/middleware-order.md has the details.
+// A request that matches no route passes through. [Middleware order] has the details.
 //
 // In Pre there is no route yet, so only keys that need no path parameter work. Put the lock after
 // any middleware that rewrites the path.
@@ -19,7 +29,8 @@
 // # In the handler
 //
 // c.Request() carries the context of the lease, which [Lease] returns. If the lock is lost, that
-// context ends with the cause [core.ErrLost]. The outer request is restored afterwards.
+// context ends with the cause [core.ErrLost]. After a locked request, the outer one is
+// restored.
 //
 // The lock is released when the handler returns or panics, not when the client disconnects. A client
 // cannot keep it by sending its body slowly; see package [httplock].
@@ -38,5 +49,9 @@
 // Support for echo's Timeout is deprecated: it keeps working but gets no more fixes. Use
 // ContextTimeout instead. Timeout recycles the context while the handler is still running, so the lock
 // gives the handler a copy, and a late response is still stored. It cannot copy a context of your own
-// type.
+// type, or protect a handler that responds at the moment of the timeout. Such a handler can touch
+// another user's request, and its retry can run again.
+//
+// [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
+// [Middleware order]: https://github.com/latchkit/latchkit/blob/main/docs/middleware-order.md
 package echolock

@@ -1,23 +1,35 @@
 // Package ginlock locks gin handlers by a key from the request. Two requests for the same order
 // never run concurrently, on any instance that shares the backend.
 //
-//	r.POST("/orders/:order/pay", ginlock.ByParam("order"), pay)
+//	locks, err := core.New(core.Redis(rdb))
+//	if err != nil {
+//		log.Fatal(err)
+//	}
+//	core.SetDefault(locks) // or pass WithLocker(locks) to each middleware
+//
+//	r.POST("/orders/:order/pay", auth, ginlock.ByParam("order"), pay)
 //
 // The key names the resource. It is "order:42" on every route with that parameter, so a payment
 // excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
+// The lock stops concurrent duplicates only. [Idempotency] also replays the first response to a retry
+// with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
+// [Duplicate submissions].
+//
 // # Placement
 //
 // Use the middleware on the engine, a group or a route. Put it after recovery and authentication,
 // so that unauthorized callers cannot take the lock, and after timeouts, so that they end the wait.
-// A request that matches no route passes through. docs/middleware-order.md has the details.
+// A request that matches no route passes through, except that [Idempotency] covers the handlers of
+// NoRoute. [Middleware order] has the details.
 //
 // # In the handler
 //
 // c.Request carries the context of the lease, which [Lease] returns. If the lock is lost, that
 // context ends with the cause [core.ErrLost]. Pass c.Request.Context() on, not c: gin's c ends with
-// it only if the engine has ContextWithFallback. The outer request is restored afterwards.
+// it only if the engine has ContextWithFallback. After a locked request, the outer one is
+// restored.
 //
 // The lock is released when the handler returns or panics, not when the client disconnects. A client
 // cannot keep it by sending its body slowly; see package [httplock].
@@ -31,4 +43,7 @@
 //
 // A handler that writes nothing gets 503 if its lease was lost, and 422 if it passes
 // sqllock.ErrMismatch to c.Error.
+//
+// [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
+// [Middleware order]: https://github.com/latchkit/latchkit/blob/main/docs/middleware-order.md
 package ginlock

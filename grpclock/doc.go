@@ -2,16 +2,22 @@
 // calls for order 42 never run at the same time, on any instance of the service. The second is
 // rejected, or waits if configured to.
 //
+//	locks, err := core.New(core.Redis(rdb))
+//	if err != nil {
+//		log.Fatal(err)
+//	}
+//	core.SetDefault(locks) // or pass WithLocker(locks) to each interceptor
+//
 //	order := grpclock.Named("order", grpclock.Field("order.id")) // "order:42", as in HTTP routes
-//	maxHold := grpclock.WithAcquire(core.WithMaxHold(time.Minute)) // limits idle streams
-//	server := grpc.NewServer(
-//		grpc.ChainUnaryInterceptor(recovery, auth, grpclock.UnaryServerInterceptor(order)),
-//		grpc.ChainStreamInterceptor(recovery, auth, grpclock.StreamServerInterceptor(order, maxHold)),
-//	)
+//	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithMethods("/shop.Orders/Pay"))
+//	server := grpc.NewServer(grpc.ChainUnaryInterceptor(auth, lock))
 //
 // Put the interceptors after recovery and authentication. They lock every method unless
 // [WithMethods], [PerMethod] or a selector restricts them. Health checks, reflection and channelz
-// run without a lock.
+// run without a lock. Streams need [StreamServerInterceptor].
+//
+// The lock stops concurrent duplicates only. [WithReplay] also replays the first response to a retry,
+// and [WithCooldown] rejects a repetition for a while.
 //
 // The handler runs under the lease's context, which ends if the lease is lost. core.FromContext
 // returns the lease. It is released when the handler returns or panics, and not when the client
@@ -20,15 +26,8 @@
 //
 // # Statuses
 //
-//	another call holds the key   ABORTED, RetryInfo, trailer grpc-retry-pushback-ms
-//	completed, WithCooldown      ALREADY_EXISTS, RetryInfo with the rest of the cooldown
-//	completed, WithReplay        the first response, with the header idempotency-replayed
-//	key of another request       INVALID_ARGUMENT
-//	no valid key                 INVALID_ARGUMENT
-//	backend down or closed       UNAVAILABLE, RetryInfo
-//	call ended while waiting     DEADLINE_EXCEEDED or CANCELLED
-//	configuration error          INTERNAL, logged with slog
-//	lease lost in the handler    ABORTED, RetryInfo
+// A call for a busy key gets ABORTED, and UNAVAILABLE if the backend is down. The [RPC guide] lists
+// all statuses.
 //
 // Every rejection has an ErrorInfo with [ErrorDomain] and a reason. After [ReasonBusy] the handler
 // has not run. After [ReasonLeaseLost] it has, perhaps in part. That status replaces the handler's
@@ -62,5 +61,7 @@
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.
 //
-// docs/rpc.md in the repository covers deadlines, replay, streams and owner tokens in full.
+// The [RPC guide] covers deadlines, replay, streams and owner tokens in full.
+//
+// [RPC guide]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md
 package grpclock

@@ -1,17 +1,27 @@
 // Package httplock locks net/http handlers by a key from the request. Two requests for the same
 // order never run concurrently, on any instance that shares the backend.
 //
-//	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order")(pay))
+//	locks, err := core.New(core.Redis(rdb))
+//	if err != nil {
+//		log.Fatal(err)
+//	}
+//	core.SetDefault(locks) // or pass WithLocker(locks) to each middleware
+//
+//	mux.Handle("POST /orders/{order}/pay", auth(httplock.ByParam("order")(pay)))
 //
 // The key names the resource. It is "order:42" on every route with that parameter, so a payment
 // excludes a cancellation. If the parameter is called "id", as in /users/{id} too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
+// The lock stops concurrent duplicates only. [Idempotency] also replays the first response to a retry
+// with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
+// [Duplicate submissions].
+//
 // # Placement
 //
 // Wrap a route's handler inside the router, because path parameters are known only there. Put the
 // lock inside recovery and authentication, so that unauthorized callers cannot take it, and inside
-// timeouts, so that they end the wait. docs/middleware-order.md has the details.
+// timeouts, so that they end the wait. [Middleware order] has the details.
 //
 // Do not use this package through fiber's adaptor.HTTPMiddleware. It runs the handler after the
 // middleware has returned, so nothing is locked. Use contrib/fiberlock.
@@ -46,7 +56,8 @@
 //
 // Status 409: the same request has already succeeded. With [WithCooldown], Retry-After is the rest of
 // the cooldown. With [WithReplay] there is no Retry-After: the first response could not be stored,
-// for example because it was too large, and a retry will not get it.
+// for example because it was too large, and a retry will not get it. The header X-Should-Retry: false
+// stops generated clients that would repeat a 409.
 //
 // # Mismatch
 //
@@ -54,7 +65,8 @@
 //
 // # Bad key
 //
-// Status 400: the value for the key is missing, empty, malformed, ambiguous or over 4 KB.
+// Status 400: the value for the key is missing, empty, malformed, ambiguous or over 4 KB. If your own
+// key function returned an error, that error is logged, at most every 10s.
 //
 // # Too large
 //
@@ -77,4 +89,7 @@
 //
 // Status 500, logged: a programming or configuration error, such as a missing Locker or a parameter
 // that the route does not declare.
+//
+// [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
+// [Middleware order]: https://github.com/latchkit/latchkit/blob/main/docs/middleware-order.md
 package httplock

@@ -2,7 +2,14 @@
 // Two calls for order 42 never run at the same time, on any instance of the service. The second is
 // rejected, or waits if configured to.
 //
-//	lock := connectlock.NewInterceptor(connectlock.Named("order", connectlock.Field("order.id")))
+//	locks, err := core.New(core.Redis(rdb))
+//	if err != nil {
+//		log.Fatal(err)
+//	}
+//	core.SetDefault(locks) // or pass WithLocker(locks) to each interceptor
+//
+//	order := connectlock.Named("order", connectlock.Field("order.id"))
+//	lock := connectlock.NewInterceptor(order, connectlock.WithMethods("/shop.Orders/Pay"))
 //	mux.Handle(shopconnect.NewOrdersHandler(orders, connect.WithInterceptors(auth, lock)))
 //
 // It works with the Connect, gRPC and gRPC-Web protocols, and needs connect v1.16.2 or newer. Keys,
@@ -11,6 +18,9 @@
 //
 // Put the interceptor after recovery and authentication. It locks every method unless [WithMethods]
 // or [PerMethod] restricts it. Health checks and reflection run without a lock.
+//
+// The lock stops concurrent duplicates only. [WithReplay] also replays the first response to a retry,
+// and [WithCooldown] rejects a repetition for a while.
 //
 // The handler runs under the lease's context, which ends if the lease is lost. core.FromContext
 // returns the lease. It is released when the handler returns or panics, and not when the client
@@ -44,5 +54,7 @@
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.
 //
-// docs/rpc.md in the repository covers statuses, deadlines, replay, streams and owner tokens in full.
+// The [RPC guide] covers statuses, deadlines, replay, streams and owner tokens in full.
+//
+// [RPC guide]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md
 package connectlock

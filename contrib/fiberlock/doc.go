@@ -1,11 +1,21 @@
 // Package fiberlock locks fiber v3 handlers by a key from the request. Two requests for the same
 // order never run concurrently, on any instance that shares the backend.
 //
-//	app.Post("/orders/:order/pay", fiberlock.ByParam("order"), pay)
+//	locks, err := core.New(core.Redis(rdb))
+//	if err != nil {
+//		log.Fatal(err)
+//	}
+//	core.SetDefault(locks) // or pass WithLocker(locks) to each middleware
+//
+//	app.Post("/orders/:order/pay", auth, fiberlock.ByParam("order"), pay)
 //
 // The key names the resource. It is "order:42" on every route with that parameter, so a payment
 // excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
+//
+// The lock stops concurrent duplicates only. [Idempotency] also replays the first response to a retry
+// with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
+// [Duplicate submissions].
 //
 // Keys and stored responses are the same as in the other HTTP adapters, so a fiber and a gin service
 // on one Redis exclude each other and replay each other's responses.
@@ -32,5 +42,16 @@
 // [httplock] lists, unless [WithErrorHandler] responds. A handler gets 503 if it writes nothing after
 // its lease was lost or returns that error, and 422 if it returns sqllock.ErrMismatch.
 //
-// docs/fiber.md has the details.
+// # Limits
+//
+// The [fiber guide] covers errors, timeouts, groups and streams. These limits are rarer:
+//
+//   - A lock on a group or the app does not lock routes that are replaced at run time.
+//   - A rejection or replay that leaves a streamed body unread closes the connection.
+//   - Return an error after c.Drop(). The drop alone is a failure only if the handler has not set a
+//     successful status or a body, and the lock cannot see it behind MaxConnsPerIP, app.Test or other
+//     connection wrappers.
+//
+// [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
+// [fiber guide]: https://github.com/latchkit/latchkit/blob/main/docs/fiber.md
 package fiberlock

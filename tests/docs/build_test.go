@@ -12,37 +12,17 @@ import (
 	"testing"
 )
 
-// programPrelude is added to each program: its addresses, a way to exit, and slow orders that
-// last until shortly after SIGTERM.
+// programPrelude is added to each program: the address of its Redis, and a way to exit.
 const programPrelude = `package main
 
-import (
-	"os"
-	"os/signal"
-	"strings"
-	"syscall"
-	"time"
-)
+import "os"
 
-var docRedis, docListen = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN")
+var docRedis = os.Getenv("DOC_REDIS")
 
 func exit() { os.Exit(0) }
-
-var terminated = make(chan os.Signal, 1) // registered in init, so that no signal is missed
-
-func init() { signal.Notify(terminated, syscall.SIGTERM) }
-
-func paid(order string) string {
-	if strings.HasPrefix(order, "slow") {
-		<-terminated
-		time.Sleep(200 * time.Millisecond)
-	}
-	return order
-}
 `
 
-var programRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen",
-	`c.Param("order")`, `paid(c.Param("order"))`)
+var programRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis")
 
 // buildProgram builds a block that is a program.
 func buildProgram(t *testing.T, b block) string {
@@ -67,7 +47,7 @@ func writeOverlay(t *testing.T, folder string, files map[string]string) string {
 	}
 	dir, overlay := t.TempDir(), map[string]string{}
 	write := func(file, text string) string {
-		real := filepath.Join(dir, file)
+		real := filepath.Join(dir, strings.ReplaceAll(file, "/", "-"))
 		if err := os.WriteFile(real, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}

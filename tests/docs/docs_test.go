@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -23,10 +22,13 @@ func allPages(t *testing.T) []page {
 	return all
 }
 
-// originalPages leaves out the translation. TestTranslation_MatchesREADME checks that its code is the same.
-func originalPages(t *testing.T) []page {
+func slugsByPage(t *testing.T) map[string]map[string]bool {
 	t.Helper()
-	return slices.DeleteFunc(allPages(t), func(p page) bool { return strings.HasSuffix(p.name, ".zh-CN.md") })
+	slugs := map[string]map[string]bool{}
+	for _, p := range allPages(t) {
+		slugs[p.name] = p.slugs
+	}
+	return slugs
 }
 
 // Complete programs compile as they are, and fragments with the declarations of wrap.go.
@@ -61,13 +63,9 @@ func TestGoBlocks_Compile(t *testing.T) {
 // Links within the repository lead to files, and anchors to headings.
 func TestLinks_Resolve(t *testing.T) {
 	t.Parallel()
-	all := allPages(t)
-	slugs := map[string]map[string]bool{}
-	for _, p := range all {
-		slugs[p.name] = p.slugs
-	}
+	slugs := slugsByPage(t)
 	n := 0
-	for _, p := range all {
+	for _, p := range allPages(t) {
 		for _, l := range p.links {
 			if l.external() {
 				if strings.HasPrefix(l.target, "http://") {
@@ -152,10 +150,7 @@ func TestAlerts_LinkToRunbooks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	slugs := map[string]map[string]bool{}
-	for _, p := range allPages(t) {
-		slugs[p.name] = p.slugs
-	}
+	slugs := slugsByPage(t)
 	const main = "runbook_url: https://" + module + "/blob/main/"
 	for _, alert := range strings.Split(string(rules), "- alert: ")[1:] {
 		_, url, _ := strings.Cut(alert, main)

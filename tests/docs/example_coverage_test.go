@@ -13,7 +13,7 @@ import (
 )
 
 var publicPackages = []string{
-	"core", "core/locktest", "ginlock", "echolock", "echo5lock", "httplock", "grpclock", "otellock", "fallback", "sqllock",
+	"core", "core/locktest", "ginlock", "echolock", "echo5lock", "httplock", "grpclock", "otellock", "fallback", "sqllock", "pglock",
 	"contrib/fiberlock", "contrib/connectlock",
 }
 

@@ -38,10 +38,10 @@ func TestShellCommands_Work(t *testing.T) {
 	listen := freePort(t)
 	locks := newShopLocks(t, addr)
 	toTestServers := strings.NewReplacer(docRedis, addr, "localhost"+docListen, "127.0.0.1"+listen, " "+docListen, " 127.0.0.1"+listen)
-	seen := map[string]bool{}
+	seen, tutorial := map[string]bool{}, tutorialBlocks(t) // the tutorial has its own test
 	for _, p := range allPages(t) {
 		for _, b := range p.blocks {
-			if b.lang != "sh" {
+			if b.lang != "sh" || slices.Contains(tutorial, b) {
 				continue
 			}
 			for i, line := range strings.Split(strings.TrimSpace(b.text), "\n") {

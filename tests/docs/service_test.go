@@ -2,17 +2,19 @@ package docs
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
@@ -22,94 +24,77 @@ const (
 	docListen = ":8080"
 )
 
-// serviceBlocks returns the blocks that are complete HTTP services.
-func serviceBlocks(t *testing.T) (all []block) {
-	for _, p := range originalPages(t) {
-		for _, b := range p.blocks {
-			if b.lang == "go" && strings.HasPrefix(b.text, "package main") && strings.Contains(b.text, docListen) {
-				all = append(all, b)
+// On SIGTERM the tutorial's service finishes the request in progress, releases its lock, and exits.
+func TestService_GracefulShutdown(t *testing.T) {
+	t.Parallel()
+	addr := redistest.Start(t).Addr()
+	locks := newShopLocks(t, addr)
+	service, listen := startTutorial(t, 0, addr)
+
+	statuses := make(chan int, 1)
+	go func() { statuses <- postPayment(t, listen, "slow", "") }()
+	waitUntilHeld(t, locks, "order:slow")
+	service.stop(t, syscall.SIGTERM)
+
+	if status := <-statuses; status != http.StatusOK {
+		t.Errorf("a payment under way got status %d", status)
+	}
+	if info, err := locks.Inspect(t.Context(), "order:slow"); err != nil || info.Held {
+		t.Errorf("the service left the order locked: %+v, %v", info, err)
+	}
+}
+
+// A stream uses up the time of Shutdown. A payment that finishes after that must still be stored.
+func TestService_ShutdownWithOpenStream(t *testing.T) {
+	t.Parallel()
+	addr := redistest.Start(t).Addr()
+	locks := newShopLocks(t, addr)
+	service, listen := startTutorial(t, 1, addr, "DOC_GRACE=10ms")
+
+	var requests sync.WaitGroup
+	for order, key := range map[string]string{"stream": "", "late": "k1"} {
+		requests.Go(func() { postPayment(t, listen, order, key) })
+		waitUntilHeld(t, locks, "order:"+order)
+	}
+	service.stop(t, syscall.SIGTERM)
+	requests.Wait()
+
+	if info, err := locks.Inspect(t.Context(), core.JoinKey("user:ada", "Idempotency-Key:k1")); err != nil || !info.Completed {
+		t.Errorf("a retry would pay again: %+v, %v\n%s", info, err, service.out)
+	}
+}
+
+// The service responds with 503 at once if Redis refuses connections.
+func TestService_RedisDown(t *testing.T) {
+	t.Parallel()
+	startTutorial(t, 0, "127.0.0.1"+freePort(t)) // builds it, which may take longer than the wait below
+
+	// Load can only slow a response down, so one fast response shows that the client does not
+	// redial. Each try has a new process, because after many failed dials any go-redis client
+	// fails at once.
+	testwait.Until(t, "a 503 within 300 ms", func() bool {
+		service, listen := startTutorial(t, 0, "127.0.0.1"+freePort(t))
+		defer service.kill()
+
+		for range 5 {
+			began := time.Now()
+			if status := postPayment(t, listen, "42", ""); status != http.StatusServiceUnavailable {
+				t.Fatalf("without Redis a payment got status %d", status)
+			}
+			if time.Since(began) <= 300*time.Millisecond {
+				return true
 			}
 		}
-	}
-	if len(all) == 0 {
-		t.Fatal("found no service")
-	}
-	return all
+		return false
+	})
 }
 
-// On SIGTERM a service finishes the request in progress, releases its lock, and exits.
-func TestServices_GracefulShutdown(t *testing.T) {
-	t.Parallel()
-	addr := startRedis(t)
-	locks := newShopLocks(t, addr)
-	for i, b := range serviceBlocks(t) {
-		t.Run(fmt.Sprintf("%s:%d", b.page, b.line), func(t *testing.T) {
-			listen := "127.0.0.1" + freePort(t)
-			service := startService(t, listen, exec.Command(buildProgram(t, b)), "DOC_REDIS="+addr, "DOC_LISTEN="+listen)
-			if status := postPayment(t, listen, "42"); status != http.StatusOK {
-				t.Fatalf("a payment got status %d", status)
-			}
-			slow := fmt.Sprintf("slow%d", i)
-			statuses := make(chan int)
-			go func() { statuses <- postPayment(t, listen, slow) }()
-			testwait.Until(t, "the slow payment to hold its order", func() bool {
-				info, err := locks.Inspect(t.Context(), "order:"+slow)
-				return err == nil && info.Held
-			})
-
-			if err := service.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-				t.Fatal(err)
-			}
-			if status := <-statuses; status != http.StatusOK {
-				t.Errorf("a payment under way got status %d", status)
-			}
-			select {
-			case <-service.ended:
-				if !service.cmd.ProcessState.Success() {
-					t.Errorf("the service exited with %v\n%s", service.cmd.ProcessState, service.out)
-				}
-			case <-time.After(testTimeout):
-				t.Errorf("the service did not exit\n%s", service.out)
-			}
-			if lease, err := locks.Acquire(t.Context(), "order:"+slow); err != nil {
-				t.Errorf("the service left the order locked: %v", err)
-			} else {
-				_ = lease.Release(t.Context())
-			}
-		})
-	}
-	http.DefaultClient.CloseIdleConnections()
-}
-
-// A service responds with 503 at once if Redis refuses connections.
-func TestServices_RedisDown(t *testing.T) {
-	t.Parallel()
-	for _, b := range serviceBlocks(t) {
-		t.Run(fmt.Sprintf("%s:%d", b.page, b.line), func(t *testing.T) {
-			program := buildProgram(t, b)
-
-			// Load can only slow a response down, so one fast response shows that the client does not
-			// redial. Each try has a new process, because after many failed dials any go-redis client
-			// fails at once.
-			testwait.Until(t, "a 503 within 300 ms", func() bool {
-				listen := "127.0.0.1" + freePort(t)
-				service := startService(t, listen, exec.Command(program), "DOC_REDIS=127.0.0.1"+freePort(t), "DOC_LISTEN="+listen)
-				defer service.kill()
-
-				for range 5 {
-					began := time.Now()
-					if status := postPayment(t, listen, "42"); status != http.StatusServiceUnavailable {
-						t.Fatalf("without Redis a payment got status %d", status)
-					}
-					if time.Since(began) <= 300*time.Millisecond {
-						return true
-					}
-				}
-				return false
-			})
-		})
-	}
-	http.DefaultClient.CloseIdleConnections()
+func waitUntilHeld(t *testing.T, locks *core.Locks, key string) {
+	t.Helper()
+	testwait.Until(t, "a request to hold "+key, func() bool {
+		info, err := locks.Inspect(t.Context(), key)
+		return err == nil && info.Held
+	})
 }
 
 // Every documented client fails fast if Redis is down. By default go-redis dials five times.
@@ -152,10 +137,21 @@ func TestStreams_HaveMaxHold(t *testing.T) {
 	}
 }
 
-func postPayment(t *testing.T, listen, order string) (status int) {
-	resp, err := http.Post("http://"+listen+"/orders/"+order+"/pay", "", nil)
+// postPayment returns the status of a payment, or 0 if it got no response. key may be empty.
+func postPayment(t *testing.T, listen, order, key string) (status int) {
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://ada:secret@"+listen+"/orders/"+order+"/pay", nil)
 	if err != nil {
 		t.Error(err)
+		return 0
+	}
+	req.Close = true
+	if key != "" {
+		req.Header.Set("Idempotency-Key", key)
+	}
+
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		t.Log(err)
 		return 0
 	}
 	_, _ = io.Copy(io.Discard, resp.Body)
@@ -172,6 +168,22 @@ type process struct {
 func (p process) kill() {
 	_ = p.cmd.Process.Kill()
 	<-p.ended
+}
+
+// stop sends a signal, and waits for the process to exit with success.
+func (p process) stop(t *testing.T, signal os.Signal) {
+	t.Helper()
+	if err := p.cmd.Process.Signal(signal); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-p.ended:
+	case <-time.After(testTimeout):
+		p.kill()
+	}
+	if !p.cmd.ProcessState.Success() {
+		t.Errorf("the service exited with %v\n%s", p.cmd.ProcessState, p.out)
+	}
 }
 
 // startService runs a server until the test ends, and returns when it listens.

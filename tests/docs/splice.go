@@ -23,7 +23,7 @@ import (
 var blockDirective = regexp.MustCompile(`^\s*//docs:block (\S+) (.+)$`)
 
 // splice replaces each directive in a Go file with its block, and adds the imports that the blocks need.
-// It returns the new text and the blocks.
+// It returns the new text and the blocks. A block that is a whole file is left to the caller.
 func splice(file, text string) (string, []block, error) {
 	var spliced []block
 	lines := strings.Split(text, "\n")
@@ -36,13 +36,17 @@ func splice(file, text string) (string, []block, error) {
 		if err != nil {
 			return "", nil, fmt.Errorf("%s:%d: %w", file, i+1, err)
 		}
-		lines[i] = b.lineDirective() + b.text + useVariables(b.text) + fmt.Sprintf("//line %s:%d", file, i+2)
+		if !b.isFile() {
+			lines[i] = b.lineDirective() + b.text + useVariables(b.text) + fmt.Sprintf("//line %s:%d", file, i+2)
+		}
 		spliced = append(spliced, b)
 	}
 
 	text, err := addImports(file, strings.Join(lines, "\n"), spliced)
 	return text, spliced, err
 }
+
+func (b block) isFile() bool { return strings.HasPrefix(b.text, "package ") }
 
 // findBlock returns the only Go block of a file that contains text.
 func findBlock(file, text string) (block, error) {
@@ -95,8 +99,13 @@ func useVariables(text string) string {
 	if err != nil || isValidGo("package p\n"+text) {
 		return ""
 	}
+	body := file.Decls[0].(*ast.FuncDecl).Body
+	if _, returns := body.List[len(body.List)-1].(*ast.ReturnStmt); returns {
+		return ""
+	}
+
 	var uses strings.Builder
-	for _, name := range declaredVariables(file.Decls[0].(*ast.FuncDecl).Body) {
+	for _, name := range declaredVariables(body) {
 		uses.WriteString("_ = " + name + "\n")
 	}
 	return uses.String()
@@ -131,7 +140,7 @@ func addImports(file, text string, blocks []block) (string, error) {
 	for _, b := range blocks {
 		code := lineComment.ReplaceAllString(b.text, "")
 		for name, importPath := range imports {
-			if !imported[name] && usesPackage(code, name) {
+			if !b.isFile() && !imported[name] && usesPackage(code, name) {
 				imported[name] = true
 				fmt.Fprintf(&added, "; import %s %q", name, importPath)
 			}

@@ -1,8 +1,10 @@
 package docs
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -27,6 +29,13 @@ func spliceShop(t *testing.T) (files map[string]string, blocks []block) {
 		if len(spliced) > 0 {
 			files[filepath.Base(name)] = text
 			blocks = append(blocks, spliced...)
+		}
+	}
+
+	for i, b := range blocks {
+		if b.isFile() {
+			_, code, _ := strings.Cut(b.text, "\n")
+			files[fmt.Sprintf("file%d_test.go", i)] = b.lineDirective() + "package shop\n" + code
 		}
 	}
 	return files, blocks

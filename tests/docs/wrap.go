@@ -20,11 +20,11 @@ var imports = map[string]string{
 	"otlptracegrpc": "go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc",
 	"core":          module + "/core", "locktest": module + "/core/locktest", "ginlock": module + "/ginlock",
 	"echolock": module + "/echolock", "echo5lock": module + "/echo5lock", "httplock": module + "/httplock", "grpclock": module + "/grpclock",
-	"otellock": module + "/otellock", "fallback": module + "/fallback",
+	"otellock": module + "/otellock", "pglock": module + "/pglock", "fallback": module + "/fallback",
 	"chi": "github.com/go-chi/chi/v5", "rest": "github.com/zeromicro/go-zero/rest", "pathvar": "github.com/zeromicro/go-zero/rest/pathvar",
 	"huma": "github.com/danielgtaylor/huma/v2", "humago": "github.com/danielgtaylor/huma/v2/adapters/humago",
 	"sqllock": module + "/sqllock", "pgx": "github.com/jackc/pgx/v5", "pgxpool": "github.com/jackc/pgx/v5/pgxpool", "gorm": "gorm.io/gorm",
-	"fiberlock": module + "/contrib/fiberlock", "fiber": "github.com/gofiber/fiber/v3",
+	"fiberlock": module + "/contrib/fiberlock", "fiber": "github.com/gofiber/fiber/v3", "timeout": "github.com/gofiber/fiber/v3/middleware/timeout",
 	"connectlock": module + "/contrib/connectlock", "connect": "connectrpc.com/connect",
 	"gocron": "github.com/go-co-op/gocron/v2", "gocronlock": module + "/contrib/gocronlock",
 	"signal": "os/signal", "syscall": "syscall", "io": "io", "json": "encoding/json", "sync": "sync", "rand": "crypto/rand",
@@ -54,20 +54,31 @@ func makeReport(ctx context.Context) (string, error) { return "42 orders", ctx.E
 
 // frameworks add declarations to a fragment: those of the first package that it uses.
 var frameworks = []struct{ name, code string }{
-	{"ginlock", "var r *gin.Engine\nvar auth, pay, create, checkout, buy gin.HandlerFunc\nvar theShop, user ginlock.KeyFunc\nvar wait ginlock.Option\n"},
+	{"ginlock", "type middleware = gin.HandlerFunc\nvar r *gin.Engine\nvar auth, pay, create, checkout, buy gin.HandlerFunc\nvar theShop, user ginlock.KeyFunc\nvar wait ginlock.Option\n"},
 	{"gin", "var r *gin.Engine\nvar pay gin.HandlerFunc\n"},
-	{"echolock", "var e *echo.Echo\nvar pay echo.HandlerFunc\n"},
+	{"echolock", "var e *echo.Echo\nvar pay echo.HandlerFunc\nvar user echolock.KeyFunc\nvar auth middleware\ntype middleware = echo.MiddlewareFunc\n"},
 	{"echo5lock", "var e *echo5.Echo\nvar pay echo5.HandlerFunc\n"},
-	{"fiberlock", "var app *fiber.App\nvar pay fiber.Handler\n"},
-	{"connectlock", "var mux *http.ServeMux\n"},
+	{"fiberlock", "var app *fiber.App\nvar pay fiber.Handler\nvar config timeout.Config\n"},
+	{"connectlock", "var mux *http.ServeMux\nvar auth connect.Interceptor\n"},
 	{"chi", "var r chi.Router\nvar pay http.HandlerFunc\n"},
 	{"pathvar", "var config rest.RestConf\nvar pay http.HandlerFunc\n"},
-	{"grpclock", "var lock grpclock.KeyFunc\nvar tls credentials.TransportCredentials\n"},
-	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar admin func(http.Handler) http.Handler\n"},
+	{"grpclock", `
+var (
+	order      grpclock.KeyFunc
+	methods    grpclock.Option
+	auth       grpc.UnaryServerInterceptor
+	streamAuth grpc.StreamServerInterceptor
+	tls        credentials.TransportCredentials
+	userID     func(context.Context) string
+)
+`},
+	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar user httplock.KeyFunc\nvar admin, auth middleware\ntype middleware = func(http.Handler) http.Handler\n"},
 }
 
 // pagePreludes declare what the fragments of a page use from its other blocks, or from another page.
 var pagePreludes = map[string]string{
+	"docs/middleware-order.md": "\nvar recovery, requestID, gzip, bodyLimit, timeout, contextTimeout, transaction middleware\n",
+	"docs/getting-started.md":  "\nfunc newTracer() *otellock.Tracer { return nil }\n",
 	"docs/testing.md": `
 var (
 	newRouter   func(core.Locker) http.Handler
@@ -83,7 +94,7 @@ var openTestDatabase func(*testing.T) *sql.DB
 // declarations or the body of a function.
 func program(b block) (string, error) {
 	at := b.lineDirective()
-	if strings.HasPrefix(b.text, "package ") {
+	if b.isFile() {
 		return at + b.text, nil
 	}
 	prelude := fragmentPrelude + pagePreludes[b.page] + frameworkPrelude(b.text)

@@ -1,0 +1,132 @@
+package shop
+
+import (
+	"context"
+	"net/http"
+	"testing"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"github.com/gin-gonic/gin"
+	"github.com/go-chi/chi/v5"
+	"github.com/gofiber/fiber/v3"
+	echo4 "github.com/labstack/echo/v4"
+	echo5 "github.com/labstack/echo/v5"
+	"github.com/zeromicro/go-zero/core/logx"
+	"github.com/zeromicro/go-zero/rest"
+
+	"github.com/latchkit/latchkit/httplock"
+)
+
+func echoPay(c echo4.Context) error {
+	if err := work(c.Request().Context()); err != nil {
+		return echo4.ErrBadGateway
+	}
+	return c.String(http.StatusCreated, "paid")
+}
+
+func echo5Pay(c *echo5.Context) error {
+	if err := work(c.Request().Context()); err != nil {
+		return echo5.ErrBadGateway
+	}
+	return c.String(http.StatusCreated, "paid")
+}
+
+// The example of a package comment needs nothing but a Redis client.
+func TestPackageComments_HTTP(t *testing.T) {
+	for name, newService := range map[string]func(t *testing.T) webClient{
+		"ginlock": func(t *testing.T) webClient {
+			rdb, r, auth, pay := redisForOwnEngine(t), gin.New(), ginAuth, ginPay
+			//docs:block ginlock/doc.go ByParam(
+			return serveWeb(t, r)
+		},
+		"echolock": func(t *testing.T) webClient {
+			rdb, e, auth, pay := redisForOwnEngine(t), echo4.New(), echo4.WrapMiddleware(httpAuth), echoPay
+			//docs:block echolock/doc.go ByParam(
+			return serveWeb(t, e)
+		},
+		"echo5lock": func(t *testing.T) webClient {
+			rdb, e, auth, pay := redisForOwnEngine(t), echo5.New(), echo5.WrapMiddleware(httpAuth), echo5Pay
+			//docs:block echo5lock/doc.go ByParam(
+			return serveWeb(t, e)
+		},
+		"httplock": func(t *testing.T) webClient {
+			rdb, mux, auth, pay := redisForOwnEngine(t), http.NewServeMux(), httpAuth, httpPay
+			//docs:block httplock/doc.go ByParam(
+			return serveWeb(t, mux)
+		},
+		"fiberlock": func(t *testing.T) webClient {
+			rdb, app, auth, pay := redisForOwnEngine(t), fiber.New(), fiberAuth, fiberPay
+			//docs:block contrib/fiberlock/doc.go auth, fiberlock.ByParam(
+			return serveFiber(t, app)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client := newService(t)
+			client.wantOrderLocked()
+			client.wantAuthenticated()
+		})
+	}
+}
+
+// behind is huma's adapter.
+//docs:block docs/getting-started.md func behind(
+
+func TestGettingStarted_HTTPFrameworks(t *testing.T) {
+	startPodsOnRedis(t)
+	for name, newService := range map[string]func(t *testing.T) webClient{
+		"echo": func(t *testing.T) webClient {
+			e, pay := echo4.New(), echoPay
+			//docs:block docs/getting-started.md echolock.ByParam(
+			return serveWeb(t, e)
+		},
+		"fiber": func(t *testing.T) webClient {
+			app, pay := fiber.New(), fiberPay
+			//docs:block docs/getting-started.md fiberlock.ByParam(
+			return serveFiber(t, app)
+		},
+		"net/http": func(t *testing.T) webClient {
+			mux, pay := http.NewServeMux(), httpPay
+			//docs:block docs/getting-started.md mux.Handle("POST
+			return serveWeb(t, mux)
+		},
+		"chi": func(t *testing.T) webClient {
+			r, pay := chi.NewRouter(), httpPay
+			//docs:block docs/getting-started.md chi.URLParam
+			return serveWeb(t, r)
+		},
+		"go-zero": func(t *testing.T) webClient {
+			logx.Disable()
+			config, pay := rest.RestConf{}, httpPay
+			//docs:block docs/getting-started.md rest.MustNewServer(
+			service, err := rest.NewServerless(server)
+			wantError(t, err, nil)
+			return serveWeb(t, http.HandlerFunc(service.Serve))
+		},
+		"huma": func(t *testing.T) webClient {
+			type input struct {
+				Order string `path:"order"`
+			}
+			mux := http.NewServeMux()
+			huma.Register(humago.New(mux, huma.DefaultConfig("Shop", "1.0.0")), huma.Operation{
+				Method: http.MethodPost, Path: "/orders/{order}/pay", DefaultStatus: http.StatusCreated,
+				Middlewares: huma.Middlewares{behind(httplock.ByParam("order"))},
+			}, func(ctx context.Context, _ *input) (*struct{}, error) {
+				if err := work(ctx); err != nil {
+					return nil, huma.Error502BadGateway("declined")
+				}
+				return nil, nil
+			})
+			return serveWeb(t, mux)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client := newService(t)
+			client.wantOrderLocked()
+
+			// The parameter is decoded once, so all frameworks lock the same key.
+			defer hold(t, "order:4%33")()
+			wantEqual(t, "an escaped percent sign", client.do(http.MethodPost, "/orders/4%2533/pay", "").status, http.StatusConflict)
+		})
+	}
+}

@@ -1,0 +1,188 @@
+package shop
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+	"time"
+
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
+)
+
+func TestGRPC_LocksTheOrder(t *testing.T) {
+	auth := grpcAuth
+	for name, newServer := range map[string]func(t *testing.T) *grpc.Server{
+		"getting started": func(t *testing.T) *grpc.Server {
+			startPodsOnRedis(t)
+			//docs:block docs/getting-started.md grpclock.UnaryServerInterceptor(
+			return server
+		},
+		"package comment": func(t *testing.T) *grpc.Server {
+			rdb := redisForOwnEngine(t)
+			//docs:block grpclock/doc.go grpclock.UnaryServerInterceptor(
+			return server
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client := serveGRPC(t, newServer(t))
+			second := duringWork(t, func() codes.Code {
+				wantEqual(t, "another order", client.pay("43"), codes.OK)
+				wantEqual(t, "a method without an order", client.list(), codes.OK)
+				wantEqual(t, "an anonymous call", client.pay("42", "user", ""), codes.Unauthenticated)
+				return client.pay("42")
+			})
+			wantEqual(t, "a payment", client.pay("42"), codes.OK)
+			wantEqual(t, "a concurrent payment", second(), codes.Aborted)
+			wantEqual(t, "a later payment", client.pay("42"), codes.OK)
+		})
+	}
+}
+
+func TestConnect_LocksTheOrder(t *testing.T) {
+	auth, orders, shopconnect := connectAuth, struct{}{}, connectPackage{}
+	for name, route := range map[string]func(t *testing.T, mux *http.ServeMux){
+		"getting started": func(t *testing.T, mux *http.ServeMux) {
+			startPodsOnRedis(t)
+			//docs:block docs/getting-started.md connectlock.NewInterceptor(
+			mux.Handle(shopconnect.NewOrdersHandler(orders, interceptors))
+		},
+		"package comment": func(t *testing.T, mux *http.ServeMux) {
+			rdb := redisForOwnEngine(t)
+			//docs:block contrib/connectlock/doc.go connectlock.NewInterceptor(
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			mux := http.NewServeMux()
+			route(t, mux)
+			client := serveWeb(t, mux)
+			call := func(method, body, user string) int {
+				return client.do(http.MethodPost, "/shop.Orders/"+method, body, "Content-Type", "application/json", "User", user).status
+			}
+
+			const order42 = `{"order":{"id":"42"}}`
+			second := duringWork(t, func() int {
+				wantEqual(t, "another order", call("Pay", `{"order":{"id":"43"}}`, "ada"), http.StatusOK)
+				wantEqual(t, "a method without an order", call("List", "{}", "ada"), http.StatusOK)
+				wantEqual(t, "an anonymous call", call("Pay", order42, ""), http.StatusUnauthorized)
+				return call("Pay", order42, "ada")
+			})
+			wantEqual(t, "a payment", call("Pay", order42, "ada"), http.StatusOK)
+			wantEqual(t, "a concurrent payment", second(), http.StatusConflict)
+		})
+	}
+}
+
+func TestRPC_Replay(t *testing.T) {
+	startPodsOnRedis(t)
+	auth, userID := grpcAuth, func(ctx context.Context) string { return ctx.Value(grpcUserKey{}).(string) }
+	//docs:block docs/rpc.md grpclock.WithReplay(
+	client, runs := serveGRPC(t, server), countWork(0)
+
+	wantEqual(t, "a payment", client.pay("42", "idempotency-key", "k1"), codes.OK)
+	wantEqual(t, "its retry", client.pay("42", "idempotency-key", "k1"), codes.OK)
+	wantEqual(t, "a second click", client.pay("42", "idempotency-key", "k2"), codes.AlreadyExists)
+	wantEqual(t, "another user who names the first", client.pay("42", "idempotency-key", "k1", "user", "bob", "user-id", "ada"), codes.AlreadyExists)
+	wantEqual(t, "an anonymous retry", client.pay("42", "idempotency-key", "k1", "user", ""), codes.Unauthenticated)
+	wantEqual(t, "a payment without a key", client.pay("43"), codes.InvalidArgument)
+	wantEqual(t, "a method without an order", client.list(), codes.OK)
+	wantEqual(t, "runs", runs.Load(), 1)
+}
+
+func TestRPC_Streams(t *testing.T) {
+	startPodsOnRedis(t)
+	streamAuth := func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+		return next(srv, stream)
+	}
+	//docs:block docs/rpc.md grpclock.StreamServerInterceptor(
+	client := serveGRPC(t, server)
+
+	finishFirst := client.addItem("42")
+	testwait.Until(t, "the stream to hold its order", func() bool { return isHeld(t, "order:42") })
+	wantEqual(t, "a second stream", client.addItem("42")(), codes.Aborted)
+	wantEqual(t, "the first stream", finishFirst(), codes.OK)
+	wantEqual(t, "a later stream", client.addItem("42")(), codes.OK)
+}
+
+//docs:block docs/rpc.md server.GracefulStop()
+
+// An open stream does not keep the engine from closing, and a payment under way is still stored.
+func TestRPC_Shutdown(t *testing.T) {
+	startPodsOnRedis(t)
+	server := grpc.NewServer(grpc.UnaryInterceptor(
+		grpclock.UnaryServerInterceptor(grpclock.Named("order", grpclock.Field("order.id")), grpclock.WithReplay(time.Hour),
+			grpclock.WithMethods("/shop.Orders/Pay"))))
+	client := serveGRPC(t, server)
+	client.addItem("7")
+	wantEqual(t, "a call after the stream has begun", client.list(), codes.OK)
+
+	closed := make(chan error)
+	work = func(ctx context.Context) error {
+		go func() { closed <- shutDownGRPC(server, locks[0], time.Millisecond) }()
+		select {
+		case <-ctx.Done(): // Close has begun, but the payment is too far along to stop
+			return nil
+		case <-time.After(time.Minute):
+			return errors.New("the engine was not closed")
+		}
+	}
+	wantEqual(t, "the payment", client.pay("42"), codes.OK)
+	wantError(t, <-closed, nil)
+
+	info, err := locks[1].Inspect(t.Context(), "order:42")
+	wantError(t, err, nil)
+	wantEqual(t, "the payment is stored", info.Completed, true)
+}
+
+func TestRPC_CallsBetweenServices(t *testing.T) {
+	startPodsOnRedis(t)
+	core.SetDefault(locks[1])
+
+	// The name in the block leads to the test's server.
+	names := manual.NewBuilderWithScheme("shoptest")
+	resolver.Register(names)
+	defer resolver.SetDefaultScheme("dns")
+	resolver.SetDefaultScheme(names.Scheme())
+
+	auth, secret, tls := grpcAuth, []byte("0123456789abcdef"), insecure.NewCredentials()
+	order, methods := grpclock.Named("order", grpclock.Field("order.id")), grpclock.WithMethods("/shop.Orders/Pay")
+	//docs:block docs/rpc.md grpclock.WithOwnerSecret(
+	wantError(t, err, nil)
+	defer conn.Close()
+	names.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: listenGRPC(t, warehouse)}}})
+
+	countWork(0)
+	wantError(t, core.Do(t.Context(), locks[0], "order:42", func(ctx context.Context) error {
+		wantEqual(t, "a call without the holder's context", ordersClient{t, conn}.pay("42"), codes.Aborted)
+		err := conn.Invoke(metadata.AppendToOutgoingContext(ctx, "user", "shop"), "/shop.Orders/Pay", orderRequest("42"), new(wrapperspb.StringValue))
+		wantEqual(t, "the holder's call", status.Code(err), codes.OK)
+		return nil
+	}), nil)
+}
+
+//docs:block docs/rpc.md runtime.NewServeMux(
+
+func TestRPC_GatewayForwardsTheKey(t *testing.T) {
+	req := httptest.NewRequest(http.MethodPost, payPath, nil)
+	req.Header.Set("Idempotency-Key", "k1")
+	req.Header.Set("Grpc-Metadata-Tenant", "t1")
+	ctx, err := runtime.AnnotateContext(t.Context(), NewMux(), req, "/shop.Orders/Pay")
+	wantError(t, err, nil)
+
+	md, _ := metadata.FromOutgoingContext(ctx)
+	wantEqual(t, "idempotency keys", len(md.Get("idempotency-key")), 1)
+	wantEqual(t, "values that the gateway forwards by default", len(md.Get("tenant")), 1)
+}
