@@ -33,6 +33,7 @@ var scenarios = []scenario{
 	{name: "middleware", run: middleware, timeout: time.Minute, pinned: true},
 	{name: "duplicates", run: duplicates, timeout: time.Minute, offPage: true},
 	{name: "sqllock", run: sqlCost, timeout: time.Minute},
+	{name: "postgres", run: postgresLocks, timeout: time.Minute},
 	{name: "leases", run: heldLeases, timeout: time.Minute, offPage: true},
 	{name: "waiters", run: idleWaiters, timeout: time.Minute, offPage: true},
 	{name: "bodies", run: waitingBodies, timeout: time.Minute, offPage: true},

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"io"
 	"net/http"
@@ -30,15 +31,16 @@ var (
 	routes = []route{lockRoute, replayRoute, {title: "replay and a cooldown", path: "/cooldown/", replay: true, cooldown: true}}
 )
 
-// service is one instance of a gin service on a socket, with a Redis client of its own.
+// service is one instance of a gin service on a socket, with connections of its own.
 type service struct {
 	server *httptest.Server
-	rdb    *redis.Client
-	locks  *core.Locks
-	runs   atomic.Int64 // of the handler
+	rdb    *redis.Client // nil on PostgreSQL
+	db     *sql.DB       // only for bare statements
+	locks  *core.Locks   // nil for bare statements
+	runs   atomic.Int64  // of the handler
 }
 
-// startService starts a service whose routes are protected in the way that candidate names.
+// startService starts a service on Redis whose routes are protected in the way that candidate names.
 func startService(addr, candidate string) *service {
 	s := &service{rdb: redis.NewClient(&redis.Options{Addr: addr})}
 
@@ -50,6 +52,14 @@ func startService(addr, candidate string) *service {
 	s.locks, err = core.New(core.Redis(s.rdb), opts...)
 	check(err)
 
+	s.listen(candidate)
+	return s
+}
+
+// maxCallers is the greatest number of clients that call a service at once.
+const maxCallers = 32
+
+func (s *service) listen(candidate string) {
 	r := newGin()
 	for _, route := range routes {
 		r.POST(route.path+":order", append(s.middleware(candidate, route), func(c *gin.Context) {
@@ -58,7 +68,7 @@ func startService(addr, candidate string) *service {
 		})...)
 	}
 	s.server = httptest.NewServer(r)
-	return s
+	s.server.Client().Transport = &http.Transport{MaxIdleConnsPerHost: maxCallers}
 }
 
 func (s *service) middleware(candidate string, route route) (chain []gin.HandlerFunc) {
@@ -69,6 +79,8 @@ func (s *service) middleware(candidate string, route route) (chain []gin.Handler
 		return append(chain, func(c *gin.Context) { check(s.rdb.Ping(c.Request.Context()).Err()) })
 	case redislockName:
 		return append(chain, redislockMiddleware(redislock.New(s.rdb)))
+	case bareSQLName:
+		return append(chain, bareSQLMiddleware(s.db))
 	}
 
 	opts := []ginlock.Option{ginlock.WithLocker(s.locks)}
@@ -113,6 +125,13 @@ func (s *service) post(route route, order string) int {
 
 func (s *service) close() {
 	s.server.Close()
-	check(s.locks.Close(context.Background()))
-	check(s.rdb.Close())
+	if s.locks != nil {
+		check(s.locks.Close(context.Background()))
+	}
+	if s.rdb != nil {
+		check(s.rdb.Close())
+	}
+	if s.db != nil {
+		check(s.db.Close())
+	}
 }

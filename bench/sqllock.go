@@ -4,15 +4,10 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"fmt"
 	"strings"
 	"time"
 
-	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver pgx
-
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/testutil/redistest"
-	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/sqllock"
 )
 
@@ -31,7 +26,8 @@ var storedValue = strings.Repeat("x", 198)
 func sqlCost(b *bench) {
 	const paymentsPerSample = 300
 	addr, _ := b.startRedis()
-	locks, db := newLocks(addr), b.startPostgres()
+	server := b.startPostgres(sqllock.Postgres.Schema() + `; CREATE TABLE payments (id bigserial PRIMARY KEY, cents bigint NOT NULL)`)
+	locks, db := newLocks(addr), server.db
 	candidates := []string{redisOnly, withOnce, withOnceFence}
 	for _, name := range candidates {
 		for range 20 { // prepares the statements
@@ -42,7 +38,7 @@ func sqlCost(b *bench) {
 	commits := map[string]float64{}
 	r := b.compare("one INSERT", candidates, func(name string, _ int) sample {
 		var latency histogram
-		before, finish := writeTransactions(db), startSample(nil)
+		before, finish := server.commits(), startSample(nil)
 		for range paymentsPerSample {
 			began := time.Now()
 			pay(locks, db, name)
@@ -51,30 +47,14 @@ func sqlCost(b *bench) {
 
 		s := finish(paymentsPerSample)
 		s.Latency = latency
-		commits[name] += float64(writeTransactions(db)-before) / float64(paymentsPerSample*b.Rounds)
+		commits[name] += float64(server.commits()-before) / float64(paymentsPerSample*b.Rounds)
 		return s
 	})
 
-	var version string
-	check(db.QueryRow(`SELECT split_part(current_setting('server_version'), ' ', 1)`).Scan(&version))
-	b.table(append(cells("PostgreSQL "+version), candidates...),
+	b.table(append(cells(server.name()), candidates...),
 		r.rowWithRatios("median latency, ms", candidates, sample.p50),
 		cells("commits per payment", number(commits[redisOnly]), number(commits[withOnce]), number(commits[withOnceFence])),
 		cells("bytes per record of a 200-byte value, with indexes", "–", number(recordSize(db)), "–"))
-}
-
-func (b *bench) startPostgres() *sql.DB {
-	port := redistest.Port(b)
-	server, err := sqltest.StartPostgres(sqltest.PostgresOptions{Fsync: true, Port: port})
-	check(err)
-	b.Cleanup(server.Stop)
-
-	db, err := sql.Open("pgx", fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", port))
-	check(err)
-	db.SetMaxOpenConns(1)
-	_, err = db.Exec(sqllock.Postgres.Schema() + `; CREATE TABLE payments (id bigserial PRIMARY KEY, cents bigint NOT NULL)`)
-	check(err)
-	return db
 }
 
 func pay(locks *core.Locks, db *sql.DB, protection string) {
@@ -113,12 +93,6 @@ func commitPayment(ctx context.Context, db *sql.DB, key, protection string) erro
 		return err
 	}
 	return tx.Commit()
-}
-
-// writeTransactions returns a counter that grows by one for every transaction that writes.
-func writeTransactions(db *sql.DB) (n int64) {
-	check(db.QueryRow(`SELECT txid_snapshot_xmax(txid_current_snapshot())`).Scan(&n))
-	return n
 }
 
 // recordSize returns the bytes on disk for each record, before any vacuum.
