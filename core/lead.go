@@ -92,6 +92,7 @@ type candidate struct {
 
 	campaigned      bool      // an attempt has been made
 	deniedSince     time.Time // zero unless the latest attempt was denied
+	denialLogged    time.Time // when a denial was last logged
 	failureLogged   time.Time // when logFailure last wrote a line
 	lastWorkErr     error
 	campaignBackoff leadBackoff
@@ -167,11 +168,7 @@ func (c *candidate) isFinal(err error, first bool) bool {
 // delayAfterFailedAcquire records an error of Acquire that is not final, and returns the backoff.
 func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, wait time.Duration) time.Duration {
 	if errors.Is(err, ErrDenied) {
-		if c.deniedSince.IsZero() {
-			c.deniedSince = time.Now()
-			c.campaignBackoff.reset()
-			c.warn(ctx, "latchkit: leader election was denied access and retries for a minute", err, "check the Redis credentials and ACL")
-		}
+		c.recordDenial(ctx, err)
 		return c.campaignBackoff.next()
 	}
 
@@ -183,6 +180,22 @@ func (c *candidate) delayAfterFailedAcquire(ctx context.Context, err error, wait
 		c.logFailure(ctx, "latchkit: leader election failed and is retried", err, "check the backend")
 	}
 	return c.campaignBackoff.next()
+}
+
+// recordDenial notes the start of a period of denials. If only waiting is denied, every other attempt
+// starts one, so the log and the restart of the backoff are limited.
+func (c *candidate) recordDenial(ctx context.Context, err error) {
+	if !c.deniedSince.IsZero() {
+		return
+	}
+	c.deniedSince = time.Now()
+
+	if time.Since(c.denialLogged) >= stallLogInterval {
+		c.denialLogged = c.deniedSince
+		c.campaignBackoff.reset()
+		c.warn(ctx, "latchkit: leader election was denied access and retries for a minute", err,
+			"check the backend's credentials and permissions")
+	}
 }
 
 // logFailure logs why the work does not run, at most once in each stallLogInterval.

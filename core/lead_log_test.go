@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -87,5 +88,32 @@ func TestLead_LogsNeitherACooldownNorAShutdown(t *testing.T) {
 			return ctx.Err()
 		}), context.DeadlineExceeded)
 		wantLogged(t, log, 0, "", 0)
+	})
+}
+
+// An ACL without sorted sets lets a standby try for the key, but not join its wait queue.
+func TestLead_LogsARecurringDenialOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, backend := logtest.Capture(t), core.Local()
+		leader := acquire(t, newLocks(t, backend), "job")
+		var attempts atomic.Int32
+		standby := newLocks(t, hookedBackend{backend, func(call string, h driver.Hold) error {
+			if call == "acquire" && h.Turn != "" {
+				attempts.Add(1)
+				return core.ErrDenied
+			}
+			return nil
+		}})
+		result := make(chan error, 1)
+		go func() { result <- core.Lead(t.Context(), standby, "job", func(context.Context) error { return nil }) }()
+
+		wantLogged(t, log, 55*time.Second, "denied access", 1)
+		if n := attempts.Load(); n > 60 {
+			t.Errorf("%d denied attempts in 55 s, want a backoff of 1 s or more", n)
+		}
+		wantLogged(t, log, 100*time.Second, "denied access", 3)
+
+		release(t, leader)
+		must(t, <-result)
 	})
 }
