@@ -34,6 +34,8 @@
 //     TestNetwork_LostReplies (store).
 //   - Exec returns the error of a connection's set-up, which it may not put on the commands:
 //     TestRefusals_AreClassified, TestNoOutage_WrongSetup.
+//   - In 9.17 the same goes for a connection that is closed between the write and the read:
+//     TestNetwork_ClosedBetweenWriteAndRead.
 //   - Process may return before the reply, but Err then waits for it: TestClient_AsyncAutoPipeliner.
 //   - A malformed reply may cause a panic, on the calling goroutine: TestNetwork_GarbageReplies.
 //

@@ -265,3 +265,36 @@ func TestPool_ExhaustedIsNotCanceled(t *testing.T) {
 	}
 	stores.Wait()
 }
+
+// go-redis 9.17 marks no command of a pipeline if it cannot set the deadline for the replies.
+func TestNetwork_ClosedBetweenWriteAndRead(t *testing.T) {
+	var closed atomic.Bool
+	store := open(t, redistest.Start(t).NewClient(func(o *redis.Options) {
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return closingConn{conn, "PTTL", &closed}, err
+		}
+	}))
+	h := hold("k")
+	grant, err := store.Acquire(t.Context(), h)
+	must(t, err)
+	if !closed.Load() || !grant.Repeated {
+		t.Errorf("closed %v, repeated %v, want both", closed.Load(), grant.Repeated)
+	}
+	must(t, release(store, h))
+}
+
+// closingConn closes itself just after it has written the first command that contains text.
+type closingConn struct {
+	net.Conn
+	text   string
+	closed *atomic.Bool
+}
+
+func (c closingConn) Write(b []byte) (int, error) {
+	n, err := c.Conn.Write(b)
+	if strings.Contains(string(b), c.text) && c.closed.CompareAndSwap(false, true) {
+		_ = c.Close()
+	}
+	return n, err
+}

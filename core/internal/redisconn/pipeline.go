@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -144,5 +145,13 @@ func (p *pipeline) exchange(client redis.UniversalClient, commands []redis.Cmder
 	if p.written.Load() == 0 {
 		return err
 	}
+
+	// Nor does 9.17 if the connection is closed between the write and the read. If a command is marked,
+	// err is its reply, which a hook may have reworded.
+	if !isReply(err) && !slices.ContainsFunc(commands, hasError) {
+		return err
+	}
 	return nil
 }
+
+func hasError(command redis.Cmder) bool { return command.Err() != nil }
