@@ -22,6 +22,7 @@ const (
 	replyMoved          = "MOVED"
 	replyNoPerm         = "NOPERM"
 	replyNoScript       = "NOSCRIPT"
+	replyNoUpstream     = "no upstream host" // from Envoy, which has no server to send the command to
 	replyProtocolError  = "Protocol error"
 	replyReadOnly       = "READONLY"
 	replyTryAgain       = "TRYAGAIN"
@@ -31,7 +32,7 @@ const (
 
 var (
 	// outageReplies come from a server that grants locks to nobody.
-	outageReplies = []string{"LOADING", "NOREPLICAS", "MISCONF", "OOM", "MASTERDOWN", "BUSY", replyClusterDown}
+	outageReplies = []string{"LOADING", "NOREPLICAS", "MISCONF", "OOM", "MASTERDOWN", "BUSY", replyClusterDown, replyNoUpstream}
 	// refusalReplies mean that nothing was written. A script gets them at its first write or never.
 	refusalReplies = append([]string{replyReadOnly, replyTryAgain, replyMaxClients}, outageReplies...)
 	deniedReplies  = []string{
