@@ -40,24 +40,28 @@ func Encode[T any](v T) (data []byte, decoded T, err error) {
 		return nil, zero, fmt.Errorf("JSON cannot carry this %v: %w", reflect.TypeFor[T](), err)
 	}
 
-	decoded, err = Decode[T](data)
+	original := reflect.ValueOf(&v).Elem()
+	decoded, err = decode[T](data, original)
 	if err != nil {
 		return nil, zero, err
 	}
 
-	if err := checkOpaque(reflect.ValueOf(&v).Elem(), data, &decoded); err != nil {
+	if err := checkOpaque(original, data, &decoded); err != nil {
 		return nil, zero, err
 	}
 	return data, decoded, nil
 }
 
 // Decode returns the value stored in data. After an error the value is the zero T.
-func Decode[T any](data []byte) (T, error) {
+func Decode[T any](data []byte) (T, error) { return decode[T](data, reflect.Value{}) }
+
+// decode is Decode. original is the value that data was made from, or the zero Value if it is unknown.
+func decode[T any](data []byte, original reflect.Value) (T, error) {
 	var value, zero T
 	if err := json.Unmarshal(data, &value); err != nil {
 		return zero, &decodeError{reflect.TypeFor[T](), err}
 	}
-	if err := checkDigits(reflect.ValueOf(&value).Elem(), data); err != nil {
+	if err := checkDigits(reflect.ValueOf(&value).Elem(), data, original); err != nil {
 		return zero, fmt.Errorf("JSON would change this %v: %w", reflect.TypeFor[T](), err)
 	}
 	return value, nil

@@ -145,6 +145,21 @@ func TestEncode_KeepsLargeNumbersOutsideInterfaces(t *testing.T) {
 	unchanged(t, row{700000000000000123, map[string]any{"id": "700000000000000123", "size": float64(1 << 53), "mass": 6e24}})
 }
 
+// A decoded payload already has float64s. JSON spells 700000000000000128 as 700000000000000100.
+func TestEncode_KeepsLargeFloatsInInterfaces(t *testing.T) {
+	const id = 700000000000000123
+	unchanged(t, map[string]any{"id": float64(id), "ids": []any{float64(id), float64(-id), 1.2345678901234567e19}})
+
+	type row struct {
+		ID      int64
+		Payload map[string]any
+	}
+	unchanged(t, row{id, map[string]any{"id": float64(id)}})
+
+	refused(t, []any{float64(id), int64(id)}, "loses digits")
+	refused(t, []any{float64(id), int64(700000000000000100)}, "loses digits")
+}
+
 // status can be written but not read.
 type status int
 

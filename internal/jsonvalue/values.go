@@ -9,6 +9,7 @@ import (
 	"math/big"
 	"reflect"
 	"slices"
+	"strconv"
 	"sync"
 )
 
@@ -49,30 +50,64 @@ var errLostDigits = errors.New("an integer in an interface becomes a float64, wh
 
 // checkDigits returns an error if an interface in v, which was decoded from data, holds an integer
 // that has been rounded.
-func checkDigits(v reflect.Value, data []byte) error {
+//
+// JSON writes a large float64 as an integer too, with its last digits replaced by zeros, and reading
+// that loses nothing. Only original can tell it from an integer with the same spelling. If original
+// is the zero Value, every such number is taken for a float64.
+func checkDigits(v reflect.Value, data []byte, original reflect.Value) error {
 	// A float64 holds every integer below 2^53, so most values need no second look at the JSON.
-	large := map[float64]bool{}
-	walkValue(v, func(v reflect.Value, _ *shape, inInterface bool) (descend bool) {
-		if inInterface && v.CanFloat() && math.Abs(v.Float()) >= 1<<53 {
-			large[v.Float()] = true
-		}
-		return true
-	})
+	large := countLargeFloats(v)
 	if len(large) == 0 {
 		return nil
 	}
 
-	tokens := json.NewDecoder(bytes.NewReader(data))
-	tokens.UseNumber()
-	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
-		number, _ := token.(json.Number)
-		if integer, ok := new(big.Int).SetString(string(number), 10); ok {
-			if nearest, accuracy := integer.Float64(); accuracy != big.Exact && large[nearest] {
-				return errLostDigits
-			}
+	isRounded, wereFloats := scanIntegers(data)
+	if original.IsValid() {
+		wereFloats = countLargeFloats(original)
+	}
+	for f, count := range large {
+		if isRounded[f] && count > wereFloats[f] {
+			return errLostDigits
 		}
 	}
 	return nil
+}
+
+// countLargeFloats counts the float64s in the interfaces of v whose magnitude is 2^53 or more.
+func countLargeFloats(v reflect.Value) map[float64]int {
+	counts := map[float64]int{}
+	walkValue(v, func(v reflect.Value, _ *shape, inInterface bool) (descend bool) {
+		if inInterface && v.CanFloat() && math.Abs(v.Float()) >= 1<<53 {
+			counts[v.Float()]++
+		}
+		return true
+	})
+	return counts
+}
+
+// scanIntegers groups the integers in data by their nearest float64. It reports whether one of them
+// differs from that float64, and how many are spelled as JSON spells it.
+func scanIntegers(data []byte) (isRounded map[float64]bool, spelledAsFloat map[float64]int) {
+	isRounded, spelledAsFloat = map[float64]bool{}, map[float64]int{}
+	tokens := json.NewDecoder(bytes.NewReader(data))
+	tokens.UseNumber()
+
+	for token, err := tokens.Token(); err == nil; token, err = tokens.Token() {
+		number, _ := token.(json.Number)
+		integer, ok := new(big.Int).SetString(string(number), 10)
+		if !ok {
+			continue
+		}
+
+		nearest, accuracy := integer.Float64()
+		if accuracy != big.Exact {
+			isRounded[nearest] = true
+		}
+		if string(number) == strconv.FormatFloat(nearest, 'f', -1, 64) {
+			spelledAsFloat[nearest]++
+		}
+	}
+	return isRounded, spelledAsFloat
 }
 
 // A visitor is called for a value of shape s, and reports whether to visit its parts too.
