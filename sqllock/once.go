@@ -132,7 +132,7 @@ func (r record) claimOrLoad(ctx context.Context) (result []byte, err error) {
 		case err != nil:
 			return nil, r.errorf("read the record: %w", err)
 		case bothHaveFingerprints && !bytes.Equal(stored, fingerprint):
-			// A stored 422 would take the key in Redis from the request that it belongs to.
+			// A stored 422 would take the key in the lock backend from the request that it belongs to.
 			admit.MarkRejected(ctx)
 			return nil, fmt.Errorf("%w: once %s", ErrMismatch, driver.Quote(r.Key))
 		case len(result) == 0:

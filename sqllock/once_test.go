@@ -15,3 +15,10 @@ func TestEncode_SizeLimit(t *testing.T) {
 		t.Errorf("over the limit: got error %v", err)
 	}
 }
+
+func TestSubmission_EmptyNamesBothMiddlewares(t *testing.T) {
+	err := Submission{}.validate()
+	if err == nil || !strings.Contains(err.Error(), "Idempotency") || !strings.Contains(err.Error(), "WithReplay") {
+		t.Errorf("got %v, want an error that names Idempotency and WithReplay", err)
+	}
+}

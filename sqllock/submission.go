@@ -31,9 +31,9 @@ type Submission struct {
 	Keep time.Duration
 }
 
-// SubmissionOf returns the key, the fingerprint and the retention of the WithReplay middleware or
-// interceptor that admitted the request. It works in every adapter, also under an inner lock. In
-// gin, pass c.Request.Context().
+// SubmissionOf returns the key, the fingerprint and the retention of the middleware or interceptor
+// with replay (Idempotency or WithReplay) that admitted the request. It works in every adapter, also
+// under an inner lock. In gin, pass c.Request.Context().
 //
 // A request that passed without its optional key has a random Key, so it is never taken for a retry,
 // unless it has the submission of an outer middleware. One that failed open has its real Key.
@@ -41,20 +41,20 @@ type Submission struct {
 // The key does not include the prefix of the [core.Locks]. If tenants or services share the table,
 // make them part of the key.
 //
-// Without WithReplay or [WithSubmission] it returns the zero Submission, which [Once] refuses.
+// Without replay or [WithSubmission] it returns the zero Submission, which [Once] refuses.
 func SubmissionOf(ctx context.Context) Submission {
 	return Submission(admit.SubmissionOf(ctx))
 }
 
 // WithSubmission returns a context for which [SubmissionOf] returns s. It lets a unit test call a
-// handler without its middleware. A WithReplay middleware that runs under the context replaces s.
+// handler without its middleware. A middleware with replay that runs under the context replaces s.
 func WithSubmission(ctx context.Context, s Submission) context.Context {
 	return admit.WithSubmission(ctx, admit.Submission(s))
 }
 
 func (s Submission) validate() error {
 	if s == (Submission{}) {
-		return fmt.Errorf("%w: %w: the Submission is empty: SubmissionOf needs a route with WithReplay, and the request's context (in gin, c.Request.Context())",
+		return fmt.Errorf("%w: %w: the Submission is empty: SubmissionOf needs a route with Idempotency or WithReplay, and the request's context (in gin, c.Request.Context())",
 			core.ErrInvalidKey, core.ErrInvalidOption)
 	}
 
