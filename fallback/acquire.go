@@ -44,6 +44,7 @@ func (b *Backend) acquireRemote(ctx context.Context, n *node, h driver.Hold) (dr
 	grant, err = b.acceptGrantLocked(ctx, n, h, sent, grant, b.local.Acquire)
 	if err != nil {
 		b.rollBackLocked(n, h)
+		markSilent(err) // the grant has removed the waiter from the remote wait queue
 	}
 	return grant, err
 }
@@ -63,12 +64,17 @@ func (b *Backend) checkUnsyncedHolds(ctx context.Context, h driver.Hold) error {
 	if err == nil {
 		_, _ = b.local.Release(ctx, trial, driver.After{})
 	}
+	markSilent(err)
+	return err
+}
 
+// markSilent makes a waiter poll if err is a refusal by the local backend. The remote backend does
+// not know that waiter and will not wake it.
+func markSilent(err error) {
 	var busy *driver.NotAcquiredError
 	if errors.As(err, &busy) {
-		busy.Silent = true // the remote backend does not know this waiter and will not wake it
+		busy.Silent = true
 	}
-	return err
 }
 
 // acceptGrantLocked records that the remote backend granted or extended h, provided that mirror

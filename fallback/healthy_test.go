@@ -14,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
@@ -247,4 +248,37 @@ func TestNoOutage_PoolExhausted(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The server grants a key that this process has not let go yet, as when a canceled attempt is still
+// being rolled back. The grant has taken the waiter out of the server's queue, so nobody wakes it.
+func TestNoOutage_WaiterBehindALocalHoldPolls(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		remote := core.Local()
+		backend := fallback.Wrap(&wakesNamedWaiters{remote})
+		holder := acquire(t, newEngine(t, backend), "k")
+		if err := newEngine(t, remote).ForceRelease(t.Context(), "k"); err != nil {
+			t.Fatal(err)
+		}
+
+		const heldFor = 300 * time.Millisecond
+		time.AfterFunc(heldFor, func() { _ = holder.Release(context.Background()) })
+		began := time.Now()
+		release(t, acquire(t, newEngine(t, backend), "k", waitLong))
+		if late := time.Since(began) - heldFor; late < 0 || late > 250*time.Millisecond {
+			t.Errorf("the waiter got the key %v after its release", late)
+		}
+	})
+}
+
+// wakesNamedWaiters is like Redis in that a release wakes nobody if the wait queue is empty.
+type wakesNamedWaiters struct{ core.Backend }
+
+func (b *wakesNamedWaiters) Watch(key driver.Key, wake func(turn string)) (stop func()) {
+	go wake("")
+	return b.Backend.Watch(key, func(turn string) {
+		if turn != "" {
+			wake(turn)
+		}
+	})
 }
