@@ -78,7 +78,7 @@ func (s *Store) acquire(r *request, h driver.Hold) (grant driver.Grant, err erro
 
 	var join any = ""
 	if h.Join != "" {
-		join = redisconn.NewSecret([]byte(h.Join))
+		join, r.joins = redisconn.NewSecret([]byte(h.Join)), true
 	}
 	r.batch = single
 	reply, err := s.run(s.scripts.acquire, r, h.Kind.String(), h.Limit, h.Turn, h.Fair, join, s.rank, s.nodes)

@@ -33,6 +33,7 @@ const (
 	waitQueue   companion = "line"
 	ownerRecord companion = "stamp"
 	neverStored companion = "none" // for commands that must have no effect
+	joinGuard   companion = "join" // never stored either: see request.joins
 )
 
 // lockKeys derives the Redis keys that belong to one lock.

@@ -25,6 +25,10 @@ type request struct {
 	args     []any // further arguments of the action
 	batch    batch
 
+	// joins is set for an Acquire that joins a hold. Its script must not run while the slot is
+	// migrating, so it declares a key that does not exist, which makes the server refuse it then.
+	joins bool
+
 	// The latest send.
 	commands         []redis.Cmder // shared by the batch
 	index, batchSize int           // the request's position in its batch

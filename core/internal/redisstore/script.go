@@ -4,6 +4,7 @@ import (
 	"embed"
 	"fmt"
 	"regexp"
+	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -62,6 +63,10 @@ func (s *script) appendCommands(commands []redis.Cmder, batch []*redisconn.Reque
 	keys[2*n] = first.counter
 	if first.keyScope == lockInPlaceOfAll {
 		keys[1], keys[2] = keys[0], keys[0]
+	}
+	if first.joins { // it is alone
+		args = slices.Insert(args, 6, any(first.keys.companion(joinGuard)))
+		args[2] = 4
 	}
 
 	args = append(append(args, fence, first.ttl), first.args...)

@@ -1,6 +1,6 @@
 -- Grants a hold in any lock mode, or reports the holder. A refused caller that waits is queued.
 --
--- KEYS  the lock, its queue, the fence counter
+-- KEYS  the lock, its queue, the fence counter; to join a hold, also a key that never exists
 -- ARGV  1 the hold's value; 2 its fencing token or 0; 3 TTL in ms; 4 lock mode; 5 limit;
 --       6 turn, or "" if the caller does not wait; 7 "1" if it is fair; 8 owner of the hold to join, or "";
 --       9, 10 this server's rank among the nodes of a RedLock and their number, or 0 and 1
@@ -89,9 +89,8 @@ local function addHolder()
   local deadline = now() + ttl -- before the key is deleted, because the clock may be read from it
 
   if state.kind and not state.set then
-    -- The string becomes a set. While a Cluster slot migrates, ZADD fails once the key is gone.
-    -- Touching a key that never exists fails in the same way, but before anything is deleted.
-    call('EXISTS', queue .. '~')
+    -- The string of the joined hold becomes a set. While a Cluster slot migrates, ZADD would fail once
+    -- the key is gone. But the server does not start the script then, because KEYS[4] is missing.
     call('DEL', lock)
     call('ZADD', lock, now() + state.left, state.value)
   end

@@ -32,6 +32,12 @@ end
 
 -- include common.lua
 
+-- Makes the set expire with its last member, whether that is a holder or "done".
+local function expireWithLastMember()
+  local first, last = call('ZRANGE', lock, 0, 0, 'WITHSCORES'), call('ZRANGE', lock, -1, -1, 'WITHSCORES')
+  call('PEXPIRE', lock, math.max(-first[2], last[2]) - now())
+end
+
 -- changed: waiters may get the key now, or learn that the work is done.
 local reply, changed, permitsTaken = 'held', true, 0
 if not isOnlyHolder then
@@ -44,12 +50,19 @@ if not isOnlyHolder then
     permitsTaken = math.max(permitsTaken - 1, 0)
 
     -- If this holder was the last to expire, the others end sooner than waiters were told.
-    changed = state.count == 1 or state.kind == 'limited' or state.value == value
+    local endsLast = state.value == value
+    changed = state.count == 1 or state.kind == 'limited' or endsLast
     if done ~= '' then
       call('ZADD', lock, -(now() + keep), done)
       extendKey(keep)
     end
-    call('ZREM', lock, value) -- last: while a slot migrates, a key that is gone cannot be touched
+
+    -- While a slot migrates, a key that is gone cannot be touched. So the holder leaves only now.
+    call('ZREM', lock, value)
+    local hasMembers = state.count > 1 or state.done or done ~= ''
+    if endsLast and hasMembers then
+      expireWithLastMember()
+    end
   elseif late and (not state.kind or state.kind == 'done') then
     -- If another caller has completed the work too, its result stays.
     keep = math.max(keep, state.left or 0)
