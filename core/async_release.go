@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/stack"
 )
 
@@ -73,10 +72,7 @@ func (h *hold) releaseAsyncLocked(ctx context.Context, span *releaseSpan) {
 		err = h.finishReleaseLocked(call, others, err)
 		ks.finishFirstTryLocked(first)
 
-		// A loss, a denial and a dropped result have log lines of their own.
-		if err != nil && !isAny(err, ErrLost, ErrDenied, driver.ErrResultDropped) {
-			locks.logFailedReleaseLocked(h.Key.Name, err)
-		}
+		locks.logFailedReleaseLocked(asyncReleaseFailed, h.Key.Name, err)
 		if span != nil {
 			locks.notifyLocked("Tracer.ReleaseEnd", func() { span.end(ctx, false, err) })
 		}

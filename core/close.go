@@ -76,11 +76,22 @@ func (locks *Locks) beginClose() {
 	}
 }
 
+// isClosing reports whether Close has been called. It does not need mu.
+func (locks *Locks) isClosing() bool {
+	select {
+	case <-locks.closing:
+		return true
+	default:
+		return false
+	}
+}
+
 // unfinishedLocked returns the number of leases and results that Close still waits for.
 func (locks *Locks) unfinishedLocked() int {
 	n := locks.activeHolds + locks.completions
 	if locks.state != engineClosed {
-		n += locks.lostInUse
+		// A running function usually has a lease, which must not be counted twice.
+		n = max(n+locks.lostInUse, locks.runningFuncs)
 	}
 	return n
 }

@@ -110,6 +110,9 @@ func (c *completion) try() {
 	locks.mu.Lock()
 	defer locks.unlock()
 	c.tries++
+	if c.tries == 1 { // after a loss or behind a fallback, nothing has reported a failure yet
+		locks.logFailedReleaseLocked(releaseFailed, c.hold.Key.Name, err)
+	}
 	if errors.Is(err, ErrResultDropped) {
 		locks.logResultDroppedLocked(c.hold.Key.Name, len(c.result))
 	}

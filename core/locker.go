@@ -26,8 +26,8 @@ func (f LockerFunc) Acquire(ctx context.Context, key string, opts ...Option) (*L
 //
 // If Acquire fails, Do returns its error and fn does not run. Otherwise it returns fn's error, joined
 // with [ErrLost] if the lease was lost before fn returned, because another holder may then have run
-// at the same time. Do does not report a release that failed to reach the backend: fn has run, and
-// the key is freed by a retry or by its TTL.
+// at the same time. A release that failed to reach the backend is only logged: fn has run, and the
+// key is freed by a retry or by its TTL.
 func Do(ctx context.Context, l Locker, key string, fn func(ctx context.Context) error, opts ...Option) error {
 	lease, err := orNoLocker(l).Acquire(ctx, key, opts...)
 	if err != nil {
@@ -47,16 +47,27 @@ func (l *Lease) runAndRelease(ctx context.Context, fn func(ctx context.Context) 
 			err = errors.Join(err, releaseErr)
 		}
 	}()
-	return fn(l.beginWork())
+	work := l.beginWork()
+	defer l.locks.endWork()
+	return fn(work)
 }
 
-// beginWork returns the lease's context for a function that Close must wait for.
+// beginWork returns the lease's context for a function that Close must wait for until endWork, even
+// if the function transfers or releases the lease.
 func (l *Lease) beginWork() context.Context {
 	ctx, cancel := withScope(l.parent, &l.scope)
 	l.locks.mu.Lock()
 	defer l.locks.unlock()
+	l.locks.runningFuncs++
 	l.markAwaitedLocked()
 	return l.setContextLocked(ctx, cancel)
+}
+
+func (locks *Locks) endWork() {
+	locks.mu.Lock()
+	defer locks.unlock()
+	locks.runningFuncs--
+	locks.changed.Broadcast()
 }
 
 // FromContext returns the innermost lease whose context is ctx or an ancestor of it. The lease may

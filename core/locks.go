@@ -51,12 +51,13 @@ type Locks struct {
 	// The counts that Close waits for.
 	activeHolds      int // holds that are not yet released or lost
 	lostInUse        int // awaited leases that are lost but not yet released
+	runningFuncs     int // functions under Do, Once or Lead that have not returned
 	completions      int // completions that are being retried
 	rollbacks        int // rollbacks that are not finished
 	runningCallbacks int // deferred callbacks that have not returned
 
 	asyncReleases       int     // the active holds whose asynchronous release is in flight
-	failedReleaseLogged instant // when a failed asynchronous release was last logged
+	failedReleaseLogged instant // when a failed release was last logged
 
 	stalledWaitLogged time.Time // when an outage was last logged for a wait without a limit
 

@@ -27,14 +27,14 @@ import (
 //   - A T that JSON cannot carry is [ErrInvalidOption] before fn runs. That includes a struct that
 //     exports no field and hides numbers or strings, as money{cents int64} does, unless it has
 //     MarshalJSON and UnmarshalJSON.
-//   - A value that does not encode or decode (NaN, a cycle), is larger than 16 MiB or than Redis
-//     accepts, has an integer in an interface that float64 cannot hold, or has such a struct behind a
+//   - A value that does not encode or decode (NaN, a cycle), is larger than 16 MiB or than the
+//     backend accepts, has an integer in an interface that float64 cannot hold, or has such a struct behind a
 //     pointer or in an interface, is returned together with [ErrResultDropped]. The work counts as
 //     done: later callers get a [*NotAcquiredError] with Completed set, and no value.
 //   - A stored value that does not decode as T is [ErrResultDropped] too, and fn does not run.
 //
-// fn may run again if its process dies before the value is stored, if Redis loses its data, or
-// while a fallback grants local locks. Use package sqllock for work that must be committed exactly
+// fn may run again if its process dies before the value is stored, if the backend loses its data,
+// or while a fallback grants local locks. Use package sqllock for work that must be committed exactly
 // once. If the lease was lost before fn returned, the error includes [ErrLost], because another
 // caller may have run fn in the meantime.
 func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, fn func(ctx context.Context) (T, error), opts ...Option) (value T, err error) {

@@ -20,7 +20,8 @@ const minResultKeep = 5 * time.Second
 // The errors are:
 //   - [ErrLost] if the lease had already ended. Another holder's lock is not touched.
 //   - [ErrNotHeld] if the lease was already released or transferred.
-//   - [ErrUnavailable] if the backend could not be reached. The engine retries until the TTL ends.
+//   - [ErrUnavailable] if the backend could not be reached. The engine logs that, and retries until
+//     the TTL ends.
 //   - [ErrDenied] if the server refused. The key stays locked until the TTL ends.
 func (l *Lease) Release(ctx context.Context) error { return l.release(ctx, driver.After{}) }
 
@@ -94,6 +95,7 @@ func (l *Lease) release(ctx context.Context, after driver.After) error {
 		others, backendErr := locks.callRelease(ctx, l.hold.Hold, call.after)
 		locks.mu.Lock()
 		err = l.hold.finishReleaseLocked(call, others, backendErr)
+		locks.logFailedReleaseLocked(releaseFailed, l.Key(), err)
 	}
 	locks.unlockAndNotify()
 

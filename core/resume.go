@@ -11,7 +11,8 @@ import (
 
 // Resume takes over the lock that [Lease.Transfer] has left under token. A token works at most once:
 // of several callers, in any processes, no more than one gets a lease. Only a failover that loses
-// recent writes can let it work again.
+// recent writes can let it work again. With [WithReplicas], Resume succeeds only when the replicas
+// know that the token is used.
 //
 // The lease is like one from [Locks.Acquire], and opts set its TTL, label and so on. It keeps the lock
 // mode and the fingerprint of the transferred lease. If it is exclusive, its fencing token is the
@@ -25,7 +26,8 @@ import (
 //     may not be used up, so try again. The same holds for ctx's error.
 //   - [ErrNotAcquired] if a fallback still has another holder of the key in this process. The token
 //     stays usable, so try again.
-//   - [ErrDenied], [ErrConflict] or [ErrClosed].
+//   - [ErrClosed]. The token stays usable, unless Close was called during the last round trip.
+//   - [ErrDenied] or [ErrConflict].
 func (locks *Locks) Resume(ctx context.Context, token string, opts ...Option) (*Lease, error) {
 	parked, err := parseTransferToken(token)
 	if err != nil {
@@ -69,7 +71,7 @@ func (locks *Locks) callAttempt(ctx context.Context, h driver.Hold, r *resumptio
 	}
 
 	if err == nil {
-		if grant.Fence, err = r.claim(ctx, locks, grant); err != nil {
+		if grant.Fence, err = r.claim(ctx, locks, h, grant); err != nil {
 			// The engine rolls back an attempt that is marked as repeated.
 			grant = driver.Grant{Repeated: !locks.leaveParked(ctx, h, err) || grant.Repeated}
 		}
@@ -80,12 +82,15 @@ func (locks *Locks) callAttempt(ctx context.Context, h driver.Hold, r *resumptio
 	return grant, err
 }
 
-// claim releases the parked hold, which the caller has joined, and returns the caller's fencing token.
+// claim releases the parked hold, which the caller has joined with h, and returns its fencing token.
 // Any number of callers can join, but the release succeeds for only one.
-func (r *resumption) claim(ctx context.Context, locks *Locks, joined driver.Grant) (fence int64, err error) {
+func (r *resumption) claim(ctx context.Context, locks *Locks, h driver.Hold, joined driver.Grant) (fence int64, err error) {
 	// A caller that cannot get a lease must not use the token up.
 	if joined.Degraded != "" {
 		return 0, errHeldByFallback
+	}
+	if locks.isClosing() {
+		return 0, ErrClosed
 	}
 	if err := r.caller.Err(); err != nil {
 		return 0, err
@@ -96,6 +101,9 @@ func (r *resumption) claim(ctx context.Context, locks *Locks, joined driver.Gran
 	if parked.Kind == Exclusive && parked.Fence > 0 {
 		parked.Fence++
 	}
+
+	// A replica that has not seen the release would accept the token again after a failover.
+	parked.Replicas, parked.ReplicaTimeout = h.Replicas, h.ReplicaTimeout
 	_, err = locks.callRelease(ctx, parked, driver.After{})
 	return parked.Fence, err
 }

@@ -73,6 +73,7 @@ type AcquireStart struct {
 	TTL     time.Duration
 	Wait    time.Duration
 	Label   string
+	Resumed bool // it is a call of Locks.Resume
 }
 
 // Outcome classifies the result of an Acquire.
@@ -82,9 +83,9 @@ type Outcome string
 const (
 	OutcomeAcquired  Outcome = "acquired"
 	OutcomeReplayed  Outcome = "replayed"  // the key was completed, and the caller got the result
-	OutcomeContended Outcome = "contended" // the key was busy, and the caller did not wait
+	OutcomeContended Outcome = "contended" // the key was busy and the caller did not wait, or a transfer token was spent
 	OutcomeTimeout   Outcome = "timeout"   // the wait or the deadline ended, with no backend failure
-	OutcomeCanceled  Outcome = "canceled"  // the context was canceled
+	OutcomeCanceled  Outcome = "canceled"  // the context was canceled, or Close ended the Acquire
 	OutcomeError     Outcome = "error"
 )
 
@@ -141,6 +142,9 @@ type ReleaseStart struct {
 	Key     string
 	Kind    Kind
 	Mark    any
+
+	// Transferred is set for the release by Lease.Transfer, after which the key stays locked.
+	Transferred bool
 }
 
 // ReleaseEnd describes how a Release ended.

@@ -57,6 +57,7 @@ func (w *waiter) traceAcquireStart() {
 		TTL:     w.TTL,
 		Wait:    w.wait,
 		Label:   w.Label,
+		Resumed: w.Resumed,
 	}
 	guard.Call("Tracer.AcquireStart", func() {
 		if ctx := w.tracer.AcquireStart(w.ctx, w.trace.start); ctx != nil {
@@ -135,14 +136,15 @@ func (w *waiter) outcome(err error) Outcome {
 
 	busy := asBusy(err)
 	ownDeadline := errors.Is(err, context.DeadlineExceeded) && w.ctx.Err() != nil
+	endedByClose := errors.Is(err, ErrClosed) && w.key != nil && w.locks.isClosing() // it began before Close
 	switch {
 	case busy != nil && len(busy.Result) > 0:
 		return OutcomeReplayed
-	case busy != nil && busy.Completed:
+	case busy != nil && busy.Completed, errors.Is(err, errTokenSpent):
 		return OutcomeContended
 	case ownDeadline && !errors.Is(err, ErrUnavailable):
 		return OutcomeTimeout
-	case errors.Is(err, context.Canceled):
+	case errors.Is(err, context.Canceled), endedByClose:
 		return OutcomeCanceled
 	case !errors.Is(err, ErrNotAcquired), errors.Is(err, ErrInvalidOption):
 		return OutcomeError

@@ -153,11 +153,13 @@ func (l *Lease) releaseTransferredLocked(ctx context.Context, parkedGrant driver
 	locks.unlock()
 
 	if span != nil {
+		span.event.Transferred = true
 		ctx = span.start(ctx)
 	}
 	others, backendErr := locks.callRelease(ctx, h.Hold, call.after)
 	locks.mu.Lock()
 	err := h.finishReleaseLocked(call, others, backendErr)
+	locks.logFailedReleaseLocked(releaseFailed, l.Key(), err)
 	if span != nil {
 		locks.unlockAndNotify()
 		span.end(ctx, false, err)

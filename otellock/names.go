@@ -39,6 +39,8 @@ const (
 	attrDegraded      = attribute.Key("latchkit.degraded")
 	attrReentry       = attribute.Key("latchkit.reentry")
 	attrHandOff       = attribute.Key("latchkit.handoff")
+	attrTransferred   = attribute.Key("latchkit.transferred")
+	attrResumed       = attribute.Key("latchkit.resumed")
 	attrCompleted     = attribute.Key("latchkit.completed")
 	attrSlack         = attribute.Key("latchkit.slack")
 	attrLink          = attribute.Key("latchkit.link")

@@ -156,7 +156,7 @@ func (t *Tracer) AcquireEnd(ctx context.Context, e core.AcquireEnd) any {
 	}
 
 	refusedAsBusy := e.Outcome != core.OutcomeReplayed && errors.Is(e.Err, core.ErrNotAcquired)
-	if a.contended || refusedAsBusy {
+	if a.contended || refusedAsBusy || e.Outcome == core.OutcomeContended {
 		a.contentions.add(1)
 	}
 	t.acquireDuration.Record(ctx, e.Waited.Seconds(), a.acquired[e.Outcome]...)
@@ -225,6 +225,9 @@ func setAcquireAttributes(span trace.Span, e *core.AcquireEnd) {
 	}
 	if e.HandOff {
 		attributes = append(attributes, attrHandOff.Bool(true))
+	}
+	if e.Resumed {
+		attributes = append(attributes, attrResumed.Bool(true))
 	}
 
 	var refused *core.NotAcquiredError
@@ -297,6 +300,9 @@ func (t *Tracer) ReleaseEnd(ctx context.Context, e core.ReleaseEnd) {
 	}
 	if e.HandOff {
 		span.SetAttributes(attrHandOff.Bool(true))
+	}
+	if e.Transferred {
+		span.SetAttributes(attrTransferred.Bool(true))
 	}
 	if e.Err != nil {
 		span.SetAttributes(setError(span, e.Err))

@@ -18,8 +18,10 @@ var errParkedReplyLost = fmt.Errorf("%w: a reply was lost, so another worker may
 func (s *Store) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
 	r := requestFor(ctx, h)
 	r.ttl = redisconn.Millis(after.Keep)
-	if after.Keep > 0 {
-		r.WaitForReplicas(h.Replicas, h.ReplicaTimeout) // a completion that a failover forgets lets the work run again
+
+	// If a failover forgets a completion, or that a transfer token was used, the work runs again.
+	if after.Keep > 0 || h.Parked {
+		r.WaitForReplicas(h.Replicas, h.ReplicaTimeout)
 	}
 	if err := s.prepare(r); err != nil {
 		return false, err
@@ -85,5 +87,8 @@ func (s *Store) release(r *request, h driver.Hold, after driver.After) (others b
 	}
 
 	r.HadEffect = true
+	if h.Parked {
+		return others, s.router.CheckReplicas(&r.Request, "the used transfer token")
+	}
 	return others, s.router.CheckReplicas(&r.Request, "the result")
 }
