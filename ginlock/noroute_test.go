@@ -48,6 +48,7 @@ func TestNoRoute_Proxy(t *testing.T) {
 	}
 
 	engine := gin.New()
+	engine.Use(func(c *gin.Context) { c.Request = c.Request.WithContext(t.Context()) }) // cancelable, as a server's is
 	engine.Use(ginlock.Idempotency(ada, time.Hour, ginlock.WithLocker(locktest.New(t))))
 	engine.NoRoute(gin.WrapH(httputil.NewSingleHostReverseProxy(target)))
 	wantResponses(t, engine, "book", "201 order 1", "201 order 1")
