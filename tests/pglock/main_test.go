@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	workIfChild()
 
 	// The tests mostly wait, and a server has only 200 connections. The command line overrides this.
-	flag.Set("test.parallel", "6")
+	flag.Set("test.parallel", "8")
 
 	code := m.Run()
 	close(startedServers)

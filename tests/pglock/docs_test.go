@@ -1,0 +1,117 @@
+//go:build unix
+
+package pglock_test
+
+import (
+	"context"
+	"database/sql"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
+	"github.com/latchkit/latchkit/pglock"
+)
+
+const page = "../../docs/postgres.md"
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	must(t, err)
+	return string(text)
+}
+
+// pageBlocks returns the page's blocks in a language, and checks that there are n of them.
+func pageBlocks(t *testing.T, language string, n int) (blocks []string) {
+	t.Helper()
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(readFile(t, page), -1) {
+		blocks = append(blocks, match[1])
+	}
+	if len(blocks) != n {
+		t.Fatalf("%s has %d %s blocks, and the test runs %d", page, len(blocks), language, n)
+	}
+	return blocks
+}
+
+func newLocks(ctx context.Context, db *sql.DB, dsn string) (*core.Locks, error) {
+	if _, err := db.ExecContext(ctx, pglock.Schema()); err != nil {
+		return nil, err
+	}
+	return core.New(pglock.Backend("pgx", dsn))
+}
+
+func TestPage_Go(t *testing.T) {
+	if !strings.Contains(readFile(t, "docs_test.go"), pageBlocks(t, "go", 1)[0]) {
+		t.Fatal("the page's function differs from newLocks in this file")
+	}
+
+	onEachDriver(t, func(t *testing.T, db *database) {
+		db.exec(`DROP TABLE latchkit_locks`)
+		locks, err := newLocks(t.Context(), db.DB, db.dsn())
+		must(t, err)
+		defer locks.Close(t.Context())
+
+		lease := acquire(t, locks, "k")
+		defer lease.Release(t.Context())
+		refusal(t, db.engine(), "k")
+	})
+}
+
+func TestPage_SQL(t *testing.T) {
+	blocks := pageBlocks(t, "sql", 4)
+	create, grant, list, free := blocks[0], blocks[1], blocks[2], blocks[3]
+
+	onEachDriver(t, func(t *testing.T, db *database) {
+		db.recreateTable(create)
+		role := db.newRole()
+		db.exec(strings.Replace(grant, "TO shop", "TO "+role, 1))
+		db.exec(`INSERT INTO latchkit_locks VALUES ('old', '{}', 1, NULL, NULL, '2001-01-01')`)
+
+		locks := db.with("user=" + role).engine(core.WithLabel("web-1"))
+		held := acquire(t, locks, "order:42")
+		must(t, acquire(t, locks, "order:43").Complete(t.Context(), []byte("receipt"), time.Hour))
+		must(t, acquire(t, locks, "order:44").Release(t.Context()))
+		testwait.Until(t, "the sweep", func() bool { return db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE key = 'old'`) == 0 })
+
+		got := db.queryText(`SELECT string_agg(concat_ws(' ', key, completed, label, since IS NOT NULL, remaining > '50 minutes'), ', ')
+			FROM (` + strings.TrimRight(list, ";\n") + `) AS listed`)
+		if want := "order:42 f web-1 t t, order:43 t web-1 t t"; got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+
+		db.exec(free)
+		wantError(t, held.Extend(t.Context(), time.Hour), core.ErrLost)
+		if next := acquire(t, db.engine(), "order:42"); next.Fence() <= held.Fence() {
+			t.Errorf("fencing token %d after %d", next.Fence(), held.Fence())
+		}
+	})
+}
+
+func TestPage_ConnectionString(t *testing.T) {
+	settings := []string{"default_transaction_isolation=read%20committed", "connect_timeout=1"}
+	for _, setting := range append(settings, clients[0].forPgBouncer, clients[1].forPgBouncer) {
+		if !strings.Contains(readFile(t, page), "`"+setting+"`") {
+			t.Errorf("the page does not name %s", setting)
+		}
+	}
+
+	onEachDriver(t, func(t *testing.T, db *database) {
+		role := db.newRole()
+		db.exec("ALTER ROLE " + role + " SET default_transaction_isolation = serializable")
+		pool, err := sql.Open(db.client.driver,
+			"postgres://"+role+"@/postgres?sslmode=disable&host="+filepath.Dir(db.socket)+"&"+strings.Join(settings, "&"))
+		must(t, err)
+		defer pool.Close()
+
+		var level string
+		testwait.Until(t, "a connection within its timeout", func() bool { return pool.QueryRow(`SHOW transaction_isolation`).Scan(&level) == nil })
+		if level != "read committed" {
+			t.Errorf("the level is %s", level)
+		}
+	})
+}
