@@ -28,9 +28,9 @@ import (
 //     exports no field and hides numbers or strings, as money{cents int64} does, unless it has
 //     MarshalJSON and UnmarshalJSON.
 //   - A value that does not encode or decode (NaN, a cycle), is larger than 16 MiB or than the
-//     backend accepts, has an integer in an interface that float64 cannot hold, or has such a struct behind a
-//     pointer or in an interface, is returned together with [ErrResultDropped]. The work counts as
-//     done: later callers get a [*NotAcquiredError] with Completed set, and no value.
+//     backend accepts, has an integer in an interface that float64 cannot hold, or has such a struct
+//     behind a pointer or in an interface, is returned together with [ErrResultDropped]. The work
+//     counts as done: later callers get a [*NotAcquiredError] with Completed set, and no value.
 //   - A stored value that does not decode as T is [ErrResultDropped] too, and fn does not run.
 //
 // fn may run again if its process dies before the value is stored, if the backend loses its data,
