@@ -48,7 +48,11 @@
 // with another key is rejected with INVALID_ARGUMENT.
 //
 // The lock is held until the handler returns, even if the client is idle. Set a limit with
-// core.WithMaxHold.
+// core.WithMaxHold. A handler that is blocked in RecvMsg stays there after that limit, until the client
+// sends or leaves, or MaxConnectionAge and its grace period end the connection.
+//
+// A detached handler notices that its client has left only when it sends or receives. For a stream,
+// sqllock.SubmissionOf has the method in its key and no fingerprint.
 //
 // # Calls between services
 //

@@ -43,7 +43,11 @@
 // because Receive also returns false at the normal end of the stream.
 //
 // A later message may omit the key, but one with another key is rejected. The lock is held until the
-// handler returns, even if the client is idle. Set a limit with core.WithMaxHold.
+// handler returns, even if the client is idle. Set a limit with core.WithMaxHold. A handler that is
+// blocked in Receive stays there after that limit, until the client sends or leaves.
+//
+// A detached handler notices that its client has left only when it sends or receives. For a stream,
+// sqllock.SubmissionOf has the method in its key and no fingerprint.
 //
 // # Calls between services
 //
