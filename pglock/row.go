@@ -93,7 +93,7 @@ func (all entries) describe(now time.Time) (holders []driver.Holder, completed b
 	return holders, completed
 }
 
-// bytesOrNull returns a parameter that is NULL if b is nil. lib/pq would send an empty value.
+// bytesOrNull returns a parameter that is NULL if b is nil. lib/pq 1.10 would send an empty value.
 func bytesOrNull(b []byte) any {
 	if b == nil {
 		return nil

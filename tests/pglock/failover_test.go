@@ -56,13 +56,18 @@ func checkReplicaIsLeft(t *testing.T, db *database, standby *sqltest.Server) {
 // checkGrantNeedsStandby stops the standby. The driver then cancels the commit's wait for it, which
 // the server reports as a success.
 func checkGrantNeedsStandby(t *testing.T, db *database, standby *sqltest.Server) {
+	const replyTimeout = 1800 * time.Millisecond // that of pglock
 	backend := db.backend()
 	standby.Kill()
 
 	// The server applies synchronous_standby_names in the background, so the first commits may not wait.
 	var err error
 	testwait.Until(t, "a commit waits", func() bool {
-		_, err = backend.Acquire(t.Context(), newHold(time.Now().String()))
+		start := time.Now()
+		_, err = backend.Acquire(t.Context(), newHold(start.String()))
+		if err == nil && time.Since(start) >= replyTimeout {
+			t.Fatal("a lock was granted because its wait for the standby was canceled")
+		}
 		return err != nil
 	})
 	wantInconclusive(t, err)

@@ -81,6 +81,9 @@ func TestRenewal_DuringAFlood(t *testing.T) {
 
 		db.awaitBlocked(4)
 		must(t, outliveTTL(lease.Context()))
+		for range 10 { // in the queue of the flood, a few renewals would succeed by luck
+			must(t, lease.Extend(t.Context(), shortTTL))
+		}
 		must(t, lease.Release(t.Context()))
 	})
 }
