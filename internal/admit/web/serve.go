@@ -6,12 +6,10 @@ import (
 	"net/http"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/response"
 )
 
 const defaultMaxReplay = 64 << 10
-
-// errPanicked stands for the error of a handler that did not return.
-var errPanicked = errors.New("latchkit: the handler panicked")
 
 // ErrStillRunning is what [Exchange.Run] returns if an inner timeout middleware has returned without
 // waiting for the handler. The keys are then kept for the rest of their TTL.
@@ -97,8 +95,11 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 // serveAdmitted runs the handler and releases the admission.
 func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Exchange, admission *admit.Admission) *admit.Rejection {
 	ctx := admission.Context()
-	rec := s.newRecorder(ctx, w, r)
-	defer rec.finish() // after Release, so that the client's next request finds the key released
+	rec := response.Record(w, r, s.Detaches())
+	if s.Replay > 0 && s.MaxReplay > 0 {
+		rec.Capture(ctx, r, s.MaxReplay)
+	}
+	defer rec.Finish() // after Release, so that the client's next request finds the key released
 	defer admission.Release()
 
 	inner := r
@@ -109,64 +110,7 @@ func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Excha
 		defer done()
 	}
 
-	x.Attach(rec, inner)
+	x.Attach(rec.Recorder, inner)
 	defer x.Detach()
 	return run(admission, rec, x)
-}
-
-// run runs the handler and concludes the admission.
-func run(admission *admit.Admission, rec *Recorder, x Exchange) *admit.Rejection {
-	// A panic passes through. It is a failure, unless a response was already on its way.
-	returned := false
-	defer func() {
-		if !returned && rec.isUnderway() {
-			_ = conclude(admission, rec, x, errPanicked) // there is no rejection once a response has begun
-		}
-	}()
-
-	err := x.Run()
-	returned = true
-	if errors.Is(err, ErrStillRunning) {
-		admission.Abandon()
-		return nil
-	}
-	return conclude(admission, rec, x, err)
-}
-
-// conclude reports to the admission what the handler did.
-func conclude(admission *admit.Admission, rec *Recorder, x Exchange, err error) *admit.Rejection {
-	if rec.hijacked {
-		return nil // a connection is not a response, so it is never a success
-	}
-
-	accepted, ok := x.Accepts(err)
-	if !ok {
-		// An error does not undo a success that the client may already have seen.
-		accepted = isSuccessStatus(rec.Status()) && (err == nil || rec.isUnderway())
-	}
-
-	report := admit.Report{Reply: rec.reply(), Err: err, Accepted: accepted}
-	needsResponse := accepted && err != nil && !rec.HasResponded()
-	if needsResponse && admission.CanSucceed(report) {
-		x.Render(err)
-		rec.MarkErrorRendered()
-		report.Reply = rec.reply()
-	}
-
-	if rec.capture != nil { // the closure costs an allocation
-		report.Encode = func() []byte { return rec.encode(err) }
-	}
-	return admission.Conclude(report)
-}
-
-// isSuccessStatus reports whether a final status is a success by default. 303 is the response to a
-// form that was processed; other redirects say that the request was not.
-func isSuccessStatus(status int) bool { return is2xx(status) || status == http.StatusSeeOther }
-
-func is2xx(status int) bool { return status/100 == 2 }
-
-// IsTimeoutStatus reports whether a response that an outer middleware has sent on its own may be that
-// of a timeout, which says nothing about the handler.
-func IsTimeoutStatus(status int) bool {
-	return status == http.StatusRequestTimeout || status >= http.StatusInternalServerError
 }

@@ -1,4 +1,4 @@
-package web
+package response
 
 import (
 	"context"
@@ -109,9 +109,9 @@ func (c *capture) isJSONDocument() bool {
 	return isJSON && c.isOneWrite() && json.Valid(c.response.body)
 }
 
-// encode returns the response of a handler that ended with err in its stored form, or nil if a
+// Encode returns the response of a handler that ended with err in its stored form, or nil if a
 // replay would not be faithful.
-func (rec *Recorder) encode(err error) []byte {
+func (rec Recording) Encode(err error) []byte {
 	c := rec.capture
 	if c == nil || err != nil && !rec.HasResponded() { // an outer middleware will respond to the error
 		return nil

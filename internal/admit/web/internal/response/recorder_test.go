@@ -1,8 +1,7 @@
-package web
+package response
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -10,24 +9,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-
-	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
-
-func TestMain(m *testing.M) { leakcheck.Main(m) }
-
-func TestCopyBack(t *testing.T) {
-	outer := httptest.NewRequest(http.MethodPost, "/?a=1", nil)
-	inner := outer.WithContext(context.Background())
-	inner.Pattern = "POST /{$}"
-	if err := inner.ParseForm(); err != nil {
-		t.Fatal(err)
-	}
-	CopyBack(outer, inner)
-	if outer.Pattern != inner.Pattern || outer.Form.Get("a") != "1" {
-		t.Errorf("%q, %v", outer.Pattern, outer.Form)
-	}
-}
 
 // fullWriter is a writer with all optional interfaces.
 type fullWriter struct{ *httptest.ResponseRecorder }

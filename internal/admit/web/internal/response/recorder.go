@@ -1,16 +1,13 @@
-package web
+package response
 
 import (
 	"bufio"
 	"bytes"
-	"context"
 	"errors"
 	"io"
 	"net"
 	"net/http"
 	"strconv"
-
-	"github.com/latchkit/latchkit/internal/admit"
 )
 
 const (
@@ -23,9 +20,10 @@ const (
 // Recorder records what a handler writes and passes it on to the client. It records the handler's
 // calls, not what the outer writer makes of them: that writer may have timed out or lost its client.
 //
-// Under a lock it delays one thing. A client that has a whole response may send its next request at
-// once, so the write that completes a response of known length is held back until the lock is
-// released. It is sent earlier if the handler flushes or does anything else that it must precede.
+// In a [Recording] it delays one thing. A client that has a whole response may send its next request
+// at once, so the write that completes a response of known length is held back until
+// [Recording.Finish]. It is sent earlier if the handler flushes or does anything else that it must
+// precede.
 type Recorder struct {
 	http.ResponseWriter
 	writer  http.ResponseWriter // see Writer
@@ -41,20 +39,8 @@ type Recorder struct {
 
 	isHead   bool
 	detached bool   // the handler is not told that its client has left
-	holding  bool   // the lock is held, so the end of the response has to wait
+	holding  bool   // the end of the response has to wait for finish
 	held     []byte // the write that is waiting, or nil
-}
-
-// newRecorder returns the Recorder for a handler that runs under ctx. The caller must call finish.
-func (s *Settings) newRecorder(ctx context.Context, w http.ResponseWriter, r *http.Request) *Recorder {
-	rec := Watch(w)
-	rec.isHead = r.Method == http.MethodHead
-	rec.detached = s.Detaches()
-	rec.holding = true
-	if s.Replay > 0 && s.MaxReplay > 0 {
-		rec.capture = newCapture(ctx, w.Header(), r, s.MaxReplay)
-	}
-	return rec
 }
 
 // Status returns the final status. If the handler has written nothing, that is the server's 200.
@@ -95,17 +81,6 @@ func (rec *Recorder) MarkErrorRendered() {
 	}
 }
 
-func (rec *Recorder) reply() admit.Reply {
-	switch {
-	case rec.status == 0:
-		return admit.NoReply
-	case is2xx(rec.status):
-		return admit.OKReply
-	default:
-		return admit.OtherReply
-	}
-}
-
 // CommitIfWhole records that the status has been sent, if it is a success that needs no body. The
 // client then sees a success even if an error follows. A bare 200 may be a stream that has failed.
 func (rec *Recorder) CommitIfWhole() {
@@ -113,11 +88,6 @@ func (rec *Recorder) CommitIfWhole() {
 	case http.StatusCreated, http.StatusAccepted, http.StatusNoContent, http.StatusSeeOther:
 		rec.Commit(rec.status)
 	}
-}
-
-// isUnderway reports whether the handler has done more than choose a status.
-func (rec *Recorder) isUnderway() bool {
-	return rec.status != 0 && (rec.sent || rec.size > 0 || rec.length > 0)
 }
 
 // forbidsBody reports whether the status allows no body.

@@ -1,4 +1,4 @@
-package web
+package response
 
 import (
 	"bufio"
@@ -39,7 +39,7 @@ func Watch(w http.ResponseWriter) *Recorder {
 // supports reports whether w or a writer that it wraps implements I. [http.ResponseController] would
 // find it there and bypass the Recorder.
 func supports[I any](w http.ResponseWriter) bool {
-	for ; w != nil; w = unwrap(w) {
+	for ; w != nil; w = Unwrap(w) {
 		if _, ok := w.(I); ok {
 			return true
 		}
@@ -47,8 +47,8 @@ func supports[I any](w http.ResponseWriter) bool {
 	return false
 }
 
-// unwrap returns the writer that w wraps, or nil.
-func unwrap(w http.ResponseWriter) http.ResponseWriter {
+// Unwrap returns the writer that w wraps, or nil.
+func Unwrap(w http.ResponseWriter) http.ResponseWriter {
 	if wrapper, ok := w.(interface{ Unwrap() http.ResponseWriter }); ok {
 		return wrapper.Unwrap()
 	}

@@ -1,0 +1,9 @@
+package web
+
+import (
+	"testing"
+
+	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+)
+
+func TestMain(m *testing.M) { leakcheck.Main(m) }
