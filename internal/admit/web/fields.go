@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // Which value a handler gets for a name depends on how it asks. FormValue and Bind merge the query
@@ -104,7 +105,7 @@ func (f field) inBody(r *http.Request) ([]string, error) {
 	}
 
 	values, err := f.inFormat(r, format)
-	if errors.Is(err, errBodyConsumed) {
+	if errors.Is(err, reqbody.ErrConsumed) {
 		return nil, nil // The handler cannot read it either.
 	}
 	return values, err

@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // FingerprintMode says what replay compares, besides the key, to recognize a retry.
@@ -31,12 +32,9 @@ const (
 
 func defaultFingerprint(r *http.Request) (string, error) {
 	// If an outer middleware has parsed the form, PostForm and MultipartForm stand for the body.
-	body, err := Body(r)
-	if errors.Is(err, errBodyConsumed) && isFormParsed(r) {
-		body, err = nil, nil
-		if rest := given(r); rest != nil {
-			body = rest.data
-		}
+	body, err := reqbody.Bytes(r)
+	if errors.Is(err, reqbody.ErrConsumed) && isFormParsed(r) {
+		body, err = reqbody.Remainder(r), nil
 	}
 	if err != nil {
 		return "", err

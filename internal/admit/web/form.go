@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // These are the default limits of net/url and mime/multipart. Beyond them a handler gets no values.
@@ -45,7 +46,7 @@ func (f field) inForm(r *http.Request) (formValues, error) {
 	var form formValues
 	body, err := decodedBody(r)
 	switch {
-	case isFormParsed(r) && (err == nil || errors.Is(err, errBodyConsumed)):
+	case isFormParsed(r) && (err == nil || errors.Is(err, reqbody.ErrConsumed)):
 		// The handler gets r.PostForm, which a middleware may have changed since it was parsed.
 	case err != nil:
 		return form, err

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // bodyFormat is the parser that a handler may choose for a body because of its Content-Type.
@@ -47,28 +49,17 @@ var boundTypes = map[string]bodyFormat{
 // which parses the forms, ignores letter case. None of them binds a type such as
 // application/merge-patch+json, so such a body cannot replace a query parameter.
 func formatOf(r *http.Request) bodyFormat {
-	mediaType := mediaTypeOf(r)
+	mediaType := reqbody.MediaType(r)
 	if format := boundTypes[strings.ToLower(mediaType)]; format == formatURLEncoded || format == formatMultipart {
 		return format
 	}
 	return boundTypes[mediaType]
 }
 
-// mediaTypeOf returns the first word of the Content-Type. It is at least as lenient as net/http,
-// gin and echo, which each cut the header in their own way.
-func mediaTypeOf(r *http.Request) string {
-	mediaType := strings.TrimSpace(r.Header.Get("Content-Type"))
-	isEnd := func(c rune) bool { return c == ';' || c == ',' || unicode.IsSpace(c) }
-	if end := strings.IndexFunc(mediaType, isEnd); end >= 0 {
-		mediaType = mediaType[:end]
-	}
-	return mediaType
-}
-
-// decodedBody is [Body] for callers that parse it. It rejects a body that is still compressed,
+// decodedBody is [reqbody.Bytes] for callers that parse it. It rejects a body that is still compressed,
 // because a middleware further in could decompress it to anything.
 func decodedBody(r *http.Request) ([]byte, error) {
-	body, err := Body(r)
+	body, err := reqbody.Bytes(r)
 	if err == nil && isCompressed(r, body) {
 		return nil, unsupported("the body is compressed (gzip or another Content-Encoding); send it uncompressed")
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // bodyShape is a key function and a kind of body: start, filler many times, and end. A filler with
@@ -86,8 +88,8 @@ func (c bodyShape) readKey(body string) error {
 	r := httptest.NewRequest(http.MethodPost, "/?order=42", strings.NewReader(body))
 	r.Header.Set("Content-Type", c.contentType)
 
-	var res reservation
-	defer res.release()
+	var res reqbody.Reservation
+	defer res.Release()
 	s := withMaxBody(int64(len(body)))
 	_, err := s.readRequest(nil, r, keyReader(func() (string, error) { return c.key(r) }), &res)
 	return err
@@ -117,7 +119,7 @@ func BenchmarkCostlyBodies(b *testing.B) {
 	const requests = 24
 	for _, c := range costlyBodies {
 		b.Run(c.name, func(b *testing.B) {
-			body := c.body(defaultMaxBody)
+			body := c.body(reqbody.DefaultLimit)
 			debug.FreeOSMemory()
 
 			var before, after runtime.MemStats

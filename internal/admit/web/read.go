@@ -5,6 +5,7 @@ import (
 	"net/http"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // ReadSettings say how a request is read before its lock is taken.
@@ -17,7 +18,7 @@ type ReadSettings struct {
 	passesSafeMethods bool // GET, HEAD and OPTIONS have no key
 }
 
-func defaultReadSettings() ReadSettings { return ReadSettings{MaxBody: defaultMaxBody} }
+func defaultReadSettings() ReadSettings { return ReadSettings{MaxBody: reqbody.DefaultLimit} }
 
 // RequestReader is the part of an [Exchange] that runs the user's functions on the request.
 type RequestReader interface {
@@ -36,31 +37,23 @@ type bodyLimitDetector interface {
 
 // readRequest reads the key and the fingerprint of r, and reserves the body's share of the budget in
 // res. The caller must release res when the request has finished waiting, also after an error.
-func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader, res *reservation) (admit.Request, error) {
+func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader, res *reqbody.Reservation) (admit.Request, error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return s.identify(r, x, func() {})
 	}
 
 	// A user's function may replace or wrap r.Body, so the scope is renewed after each has run.
-	enterScope := func() {
-		if r.Body != nil {
-			r.Body = &bodyScope{ReadCloser: *bodySlot(r), limit: s.MaxBody, writer: w}
-		}
-	}
-	defer func() { r.Body = *bodySlot(r) }()
+	enterScope := func() { reqbody.EnterScope(w, r, s.MaxBody) }
+	defer reqbody.LeaveScope(r)
 
 	request, err := s.identify(r, x, enterScope)
 	if err != nil || request.Key == "" || r.Body == nil {
 		return request, recognizeBodyLimit(x, err)
 	}
 
-	staysUnread := s.Replay > 0 && s.Fingerprint == NoFingerprint
-	switch body := given(r); {
-	case body != nil && body.isCounted:
-		request.OverBudget = !res.reserve(int64(len(body.data)), bodyBudgetLimit())
-	case body == nil && !staysUnread:
-		enterScope()
-		err = scopeOf(r).prefetch(r, res)
+	request.OverBudget = !res.Count(r)
+	if staysUnread := s.Replay > 0 && s.Fingerprint == NoFingerprint; !staysUnread {
+		err = reqbody.Prefetch(w, r, s.MaxBody, res)
 	}
 	return request, err
 }
@@ -99,7 +92,7 @@ func recognizeBodyLimit(x RequestReader, err error) error {
 		return err
 	}
 	if keyErr := (*admit.KeyError)(nil); errors.As(err, &keyErr) && detector.IsBodyLimitError(keyErr.Cause) {
-		return overServerLimit(keyErr.Cause)
+		return reqbody.OverServerLimit(keyErr.Cause)
 	}
 	return err
 }

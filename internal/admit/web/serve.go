@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/response"
 )
 
@@ -69,8 +70,8 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 		route = x.Route()
 	}
 
-	var res reservation
-	defer res.release()
+	var res reqbody.Reservation
+	defer res.Release()
 
 	request, err := s.readRequest(w, r, x, &res)
 	if err == nil && request.Key != "" {
@@ -85,7 +86,7 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 	}
 
 	admission, rejection := s.Enter(r.Context(), request)
-	res.release() // only a request that waits counts against the budget
+	res.Release() // only a request that waits counts against the budget
 	if rejection != nil {
 		return rejection
 	}
@@ -106,7 +107,7 @@ func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Excha
 	if ctx != r.Context() {
 		var done func()
 		inner = r.WithContext(ctx)
-		inner.Body, done = limitReadRate(w, r, initialReadCredit)
+		inner.Body, done = reqbody.LimitReadRate(w, r)
 		defer done()
 	}
 

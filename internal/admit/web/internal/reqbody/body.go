@@ -1,9 +1,7 @@
-package web
+package reqbody
 
 import (
 	"bytes"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"io"
 	"net/http"
@@ -13,48 +11,15 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// defaultMaxBody is the default size limit of a buffered body.
-const defaultMaxBody = 1 << 20
+// DefaultLimit is the default size limit of a buffered body.
+const DefaultLimit = 1 << 20
 
-// BodyHash returns the SHA-256 of the body. If an outer middleware has consumed the body by parsing
-// it as a form, the form stands for it.
-func BodyHash(r *http.Request) (string, error) {
-	body, err := Body(r)
-	if errors.Is(err, errBodyConsumed) && isFormParsed(r) {
-		body, err = encodeParsedForm(r)
-	}
-	if err != nil {
-		return "", err
-	}
-	if len(body) == 0 {
-		return "", admit.Missing("the body")
-	}
-
-	sum := sha256.Sum256(body)
-	return hex.EncodeToString(sum[:]), nil
-}
-
-// encodeParsedForm returns the fields of a parsed form in sorted order, and a hash of its files.
-func encodeParsedForm(r *http.Request) ([]byte, error) {
-	files, err := hashFiles(r.MultipartForm)
-	switch {
-	case err != nil:
-		return nil, &admit.KeyError{Reason: admit.Misuse, Text: "an uploaded file cannot be read for the key", Cause: err}
-	case len(files) > 0:
-		return []byte(r.PostForm.Encode() + "\n" + admit.Fingerprint(files...)), nil
-	case len(r.PostForm) == 0:
-		return nil, errBodyConsumed // It was gone before the form was parsed.
-	default:
-		return []byte(r.PostForm.Encode()), nil
-	}
-}
-
-// Body buffers and returns the whole body. The caller must not modify it. Afterwards r.Body reads
+// Bytes buffers and returns the whole body. The caller must not modify it. Afterwards r.Body reads
 // from the start, also after an error. A second call does not read again.
-func Body(r *http.Request) ([]byte, error) {
+func Bytes(r *http.Request) ([]byte, error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		if r.ContentLength > 0 {
-			return nil, errBodyConsumed
+			return nil, ErrConsumed
 		}
 		return nil, nil
 	}
@@ -77,34 +42,34 @@ func Body(r *http.Request) ([]byte, error) {
 	return body.data, nil
 }
 
-// BufferBody is [Body] for a caller that does not need the bytes yet. It leaves it to that later use
+// Buffer is [Bytes] for a caller that does not need the bytes yet. It leaves it to that later use
 // to decide whether a consumed body is an error.
-func BufferBody(r *http.Request) error {
-	if _, err := Body(r); !errors.Is(err, errBodyConsumed) {
+func Buffer(r *http.Request) error {
+	if _, err := Bytes(r); !errors.Is(err, ErrConsumed) {
 		return err
 	}
 	return nil
 }
 
-// RestoreBody makes cached the body of r, if an outer middleware has read the body and put no other
+// Restore makes cached the body of r, if an outer middleware has read the body and put no other
 // in its place. It is for frameworks that cache a body when they read it.
-func RestoreBody(r *http.Request, cached []byte) error {
+func Restore(r *http.Request, cached []byte) error {
 	if buffered := given(r); buffered == nil || len(buffered.unread) > 0 {
 		// Only reading shows whether anything is left. A closed reader may return any error.
-		body, err := Body(r)
+		body, err := Bytes(r)
 		var keyErr *admit.KeyError
-		isUnreadable := errors.As(err, &keyErr) && (keyErr.Reason == admit.BadKey || errors.Is(err, errBodyConsumed))
+		isUnreadable := errors.As(err, &keyErr) && (keyErr.Reason == admit.BadKey || errors.Is(err, ErrConsumed))
 		if len(body) > 0 || err != nil && !isUnreadable {
 			return err
 		}
 	}
 
-	GiveBody(r, cached)
+	Give(r, cached)
 	return nil
 }
 
-// GiveBody makes r.Body read data. Closing it closes the previous body.
-func GiveBody(r *http.Request, data []byte) {
+// Give makes r.Body read data. Closing it closes the previous body.
+func Give(r *http.Request, data []byte) {
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}
@@ -137,32 +102,6 @@ func (b *bufferedBody) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// bodyScope replaces r.Body while a middleware reads the key. It carries the middleware's settings
-// to the key functions, which get only the request.
-type bodyScope struct {
-	io.ReadCloser
-	limit  int64
-	writer http.ResponseWriter // for read deadlines; nil outside a middleware
-}
-
-// defaultScope applies when a program calls a key function itself.
-var defaultScope = &bodyScope{limit: defaultMaxBody}
-
-func scopeOf(r *http.Request) *bodyScope {
-	if scope, ok := r.Body.(*bodyScope); ok {
-		return scope
-	}
-	return defaultScope
-}
-
-// bodySlot returns the variable that holds the actual body of r.
-func bodySlot(r *http.Request) *io.ReadCloser {
-	if scope, ok := r.Body.(*bodyScope); ok {
-		return &scope.ReadCloser
-	}
-	return &r.Body
-}
-
 // buffer replaces the body of r by a bufferedBody. After an error the body still yields everything
 // that it would have yielded, including a read error.
 func (scope *bodyScope) buffer(r *http.Request) error {
@@ -184,7 +123,7 @@ func (scope *bodyScope) buffer(r *http.Request) error {
 	var keyErr *admit.KeyError
 	switch {
 	case err == nil:
-		GiveBody(r, data)
+		Give(r, data)
 		given(r).isCounted = true
 		given(r).isIncomplete = wasAtEOF || isRemainder(original, data, r.ContentLength)
 		return nil
@@ -285,11 +224,11 @@ func explainReadError(err error) error {
 	case errors.As(err, &maxBytes):
 		return admit.TooLargeBody(maxBytes.Limit, err)
 	case errors.As(err, &status) && status.StatusCode() == http.StatusRequestEntityTooLarge:
-		return overServerLimit(err)
+		return OverServerLimit(err)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return &admit.KeyError{Reason: admit.BodyTimeout, Text: "the body did not arrive in time", Cause: err}
 	case errors.Is(err, http.ErrBodyReadAfterClose):
-		return errBodyConsumed
+		return ErrConsumed
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return admit.Invalid("the body ended before it was complete", err)
 	default:
@@ -297,6 +236,7 @@ func explainReadError(err error) error {
 	}
 }
 
-func overServerLimit(cause error) error {
+// OverServerLimit returns the error for a body that exceeds a limit of the server or the framework.
+func OverServerLimit(cause error) error {
 	return &admit.KeyError{Reason: admit.TooLarge, Text: "the body is larger than the server allows", Cause: cause}
 }

@@ -1,15 +1,16 @@
-package web
+package reqbody
 
 import (
+	"net/http"
 	"sync/atomic"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
 const (
-	// DefaultBodyBudget is how many bytes of request bodies a process buffers for requests that wait
+	// DefaultBudget is how many bytes of request bodies a process buffers for requests that wait
 	// for a lock.
-	DefaultBodyBudget = 64 << 20
+	DefaultBudget = 64 << 20
 
 	// smallBody is the size up to which a buffer is not counted. It costs about as much as its
 	// connection does, and large uploads must not be able to starve ordinary requests.
@@ -18,12 +19,12 @@ const (
 
 // bodyBudget is shared by all middlewares in the process.
 var bodyBudget struct {
-	limit atomic.Int64 // 0 means DefaultBodyBudget
+	limit atomic.Int64 // 0 means DefaultBudget
 	used  atomic.Int64
 }
 
-// SetBodyBudget sets the budget in bytes. Buffers that exist already are kept.
-func SetBodyBudget(n int64) {
+// SetBudget sets the budget in bytes. Buffers that exist already are kept.
+func SetBudget(n int64) {
 	admit.RequireBytes("SetBodyBudget", n, 1)
 	bodyBudget.limit.Store(n)
 }
@@ -32,16 +33,26 @@ func bodyBudgetLimit() int64 {
 	if limit := bodyBudget.limit.Load(); limit != 0 {
 		return limit
 	}
-	return DefaultBodyBudget
+	return DefaultBudget
 }
 
-// reservation is one request's share of the budget.
-type reservation struct{ size int64 }
+// Reservation is one request's share of the budget. The zero value has none.
+type Reservation struct{ size int64 }
+
+// Count reserves room for the body of r if this package has buffered it, and reports whether the
+// request may wait.
+func (res *Reservation) Count(r *http.Request) bool {
+	body := given(r)
+	if body == nil || !body.isCounted {
+		return true
+	}
+	return res.reserve(int64(len(body.data)), bodyBudgetLimit())
+}
 
 // reserve takes size bytes of the budget if less than limit is in use, and reports whether it did.
 // Any room is enough, so that a body larger than the whole budget can still wait. The limit is
 // therefore exceeded by one body at most. It is called at most once.
-func (res *reservation) reserve(size, limit int64) bool {
+func (res *Reservation) reserve(size, limit int64) bool {
 	if size <= smallBody {
 		return true
 	}
@@ -58,8 +69,8 @@ func (res *reservation) reserve(size, limit int64) bool {
 	}
 }
 
-// release returns the reservation to the budget. It may be called more than once.
-func (res *reservation) release() {
+// Release returns the reservation to the budget. It may be called more than once.
+func (res *Reservation) Release() {
 	if res.size > 0 {
 		bodyBudget.used.Add(-res.size)
 		res.size = 0

@@ -1,13 +1,11 @@
-package web
+package reqbody
 
 import (
 	"bytes"
-	"io"
 	"math"
 	"net/http"
 	"net/http/httptest"
 	"testing"
-	"time"
 )
 
 var upload = make([]byte, 1<<20)
@@ -19,17 +17,11 @@ func uploadRequest(size int) (*http.Request, *countingBody) {
 	return r, body
 }
 
-func withReplay() Settings {
-	s := Defaults()
-	s.Replay = time.Hour
-	return s
-}
-
 // setBudget must not be used by parallel tests.
 func setBudget(t *testing.T, n int64) {
-	SetBodyBudget(n)
+	SetBudget(n)
 	t.Cleanup(func() {
-		SetBodyBudget(DefaultBodyBudget)
+		SetBudget(DefaultBudget)
 		if used := bodyBudget.used.Load(); used != 0 {
 			t.Errorf("%d bytes are still reserved after all requests", used)
 		}
@@ -37,25 +29,25 @@ func setBudget(t *testing.T, n int64) {
 }
 
 func TestBudget_ThousandWaiters(t *testing.T) {
-	setBudget(t, DefaultBodyBudget)
+	setBudget(t, DefaultBudget)
 
 	// Bodies that are only prefetched fill half of the budget. The others stay unread.
 	var buffered int
 	for range 1000 {
 		r, body := uploadRequest(1 << 20)
-		if _, err := read(t, Defaults(), r, constantKey); err != nil {
+		if err := prefetch(t, r, DefaultLimit); err != nil {
 			t.Fatal(err)
 		}
 		buffered += body.n
 	}
-	if buffered != DefaultBodyBudget/2 {
+	if buffered != DefaultBudget/2 {
 		t.Errorf("%d bytes were prefetched", buffered)
 	}
 
 	// Bodies that a fingerprint needs get the rest. The others must not wait.
 	var waiting int
 	for range 40 {
-		if r, _ := uploadRequest(1 << 20); mayWait(t, withReplay(), r) {
+		if r, _ := uploadRequest(1 << 20); mayWait(t, r) {
 			waiting++
 		}
 	}
@@ -65,39 +57,46 @@ func TestBudget_ThousandWaiters(t *testing.T) {
 
 	for _, length := range []int64{smallBody, -1} {
 		small, _ := uploadRequest(smallBody)
-		if small.ContentLength = length; !mayWait(t, withReplay(), small) {
+		if small.ContentLength = length; !mayWait(t, small) {
 			t.Errorf("a small request with the length %d may not wait", length)
 		}
 	}
 }
 
-func mayWait(t *testing.T, s Settings, r *http.Request) bool {
+// mayWait buffers the body of r, as a fingerprint does, and counts it.
+func mayWait(t *testing.T, r *http.Request) bool {
 	t.Helper()
-	request, err := read(t, s, r, constantKey)
-	if err != nil {
+	if _, err := Bytes(r); err != nil {
 		t.Fatal(err)
 	}
-	return !request.OverBudget
+	return count(t, r)
+}
+
+// count runs Count and releases its reservation when the test ends.
+func count(t *testing.T, r *http.Request) bool {
+	res := new(Reservation)
+	t.Cleanup(res.Release)
+	return res.Count(r)
 }
 
 func TestBudget_WhichBodiesCount(t *testing.T) {
 	setBudget(t, 1)
 
 	first, _ := uploadRequest(1 << 20)
-	if !mayWait(t, withReplay(), first) {
+	if !mayWait(t, first) {
 		t.Error("a body that is larger than the budget may not wait, although it is the only one")
 	}
 
 	chunked, _ := uploadRequest(1 << 20)
-	if chunked.ContentLength = -1; mayWait(t, withReplay(), chunked) {
+	if chunked.ContentLength = -1; mayWait(t, chunked) {
 		t.Error("a body of unknown length is not counted")
 	}
-	if mayWait(t, Defaults(), chunked) {
+	if count(t, chunked) {
 		t.Error("a body that an outer lock has buffered is not counted")
 	}
 
 	cached, _ := uploadRequest(1 << 20)
-	if GiveBody(cached, upload); !mayWait(t, withReplay(), cached) {
+	if Give(cached, upload); !mayWait(t, cached) {
 		t.Error("a body that the framework has buffered is counted")
 	}
 }
@@ -106,48 +105,15 @@ func TestBudget_WhichBodiesCount(t *testing.T) {
 func TestBudget_PrefetchReadsNoMoreThanItReserves(t *testing.T) {
 	r, body := uploadRequest(1 << 20)
 	r.ContentLength = 1000
-	if _, err := read(t, Defaults(), r, constantKey); err != nil || body.n > smallBody+1 {
+	if err := prefetch(t, r, DefaultLimit); err != nil || body.n > smallBody+1 {
 		t.Errorf("%d bytes were prefetched outside the budget; %v", body.n, err)
 	}
-}
-
-func TestBudget_HeldWhenAKeyFunctionReads(t *testing.T) {
-	setBudget(t, DefaultBodyBudget)
-	r, _ := uploadRequest(1 << 20)
-
-	// With gin and replay the body is buffered first, and a key function may then bind it.
-	_, err := read(t, withReplay(), r, keyReader(func() (string, error) {
-		err := BufferBody(r)
-		_, _ = io.Copy(io.Discard, r.Body)
-		return "k", err
-	}))
-	if used := bodyBudget.used.Load(); used != 1<<20 || err != nil {
-		t.Errorf("%d bytes are reserved while the request waits; %v", used, err)
-	}
-}
-
-type panickingReader struct{}
-
-func (panickingReader) Read([]byte) (int, error) { panic("test panic") }
-
-// keyOnlyExchange is an Exchange for a request that never reaches its handler.
-type keyOnlyExchange struct{ Exchange }
-
-func (keyOnlyExchange) Key() (string, error) { return "k", nil }
-
-func TestBudget_ReleasedAfterAPanic(t *testing.T) {
-	setBudget(t, DefaultBodyBudget)
-	r, body := uploadRequest(1 << 20)
-	body.Reader = panickingReader{}
-
-	s := Defaults()
-	wantPanic(t, "Serve", func() { _ = s.Serve(httptest.NewRecorder(), r, keyOnlyExchange{}) })
 }
 
 func TestBody_LargestAnnouncedLength(t *testing.T) {
 	r, _ := uploadRequest(1)
 	r.ContentLength = math.MaxInt64
-	if _, err := read(t, withMaxBody(math.MaxInt64), r, constantKey); err != nil {
+	if err := prefetch(t, r, math.MaxInt64); err != nil {
 		t.Error(err)
 	}
 }

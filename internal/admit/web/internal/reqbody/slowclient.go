@@ -1,4 +1,4 @@
-package web
+package reqbody
 
 import (
 	"io"
@@ -17,11 +17,16 @@ const (
 	minBytesPerSecond = 240
 )
 
-// limitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock or a
+// LimitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock or a
 // buffer by sending slowly. The caller must call done before it returns to the server.
 //
 // The body is returned as it is if it is already buffered, or if the server has a ReadTimeout. A
 // negative ReadTimeout turns the limit off.
+func LimitReadRate(w http.ResponseWriter, r *http.Request) (body io.ReadCloser, done func()) {
+	return limitReadRate(w, r, initialReadCredit)
+}
+
+// limitReadRate is [LimitReadRate] for a client that starts with the given credit.
 func limitReadRate(w http.ResponseWriter, r *http.Request, credit time.Duration) (body io.ReadCloser, done func()) {
 	isOnConnection := r.Body != nil && r.Body != http.NoBody && given(r) == nil
 	if !isOnConnection {

@@ -1,0 +1,44 @@
+package web
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"net/http"
+
+	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
+)
+
+// BodyHash returns the SHA-256 of the body. If an outer middleware has consumed the body by parsing
+// it as a form, the form stands for it.
+func BodyHash(r *http.Request) (string, error) {
+	body, err := reqbody.Bytes(r)
+	if errors.Is(err, reqbody.ErrConsumed) && isFormParsed(r) {
+		body, err = encodeParsedForm(r)
+	}
+	if err != nil {
+		return "", err
+	}
+	if len(body) == 0 {
+		return "", admit.Missing("the body")
+	}
+
+	sum := sha256.Sum256(body)
+	return hex.EncodeToString(sum[:]), nil
+}
+
+// encodeParsedForm returns the fields of a parsed form in sorted order, and a hash of its files.
+func encodeParsedForm(r *http.Request) ([]byte, error) {
+	files, err := hashFiles(r.MultipartForm)
+	switch {
+	case err != nil:
+		return nil, &admit.KeyError{Reason: admit.Misuse, Text: "an uploaded file cannot be read for the key", Cause: err}
+	case len(files) > 0:
+		return []byte(r.PostForm.Encode() + "\n" + admit.Fingerprint(files...)), nil
+	case len(r.PostForm) == 0:
+		return nil, reqbody.ErrConsumed // It was gone before the form was parsed.
+	default:
+		return []byte(r.PostForm.Encode()), nil
+	}
+}

@@ -1,0 +1,54 @@
+package web
+
+import (
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+func TestForm_ParsedByOuterMiddleware(t *testing.T) {
+	r := httptest.NewRequest(http.MethodPost, "/?q=query", strings.NewReader("f=body&g=1"))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded; charset=utf-8")
+	if err := r.ParseForm(); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := Form("f")(r); got != "body" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+func TestForm_ChangedByOuterMiddleware(t *testing.T) {
+	const body = "f=+7+"
+	r := httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
+	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	if err := r.ParseForm(); err != nil {
+		t.Fatal(err)
+	}
+	r.Form.Set("f", "7")
+	r.PostForm.Set("f", "7")
+	r.Body = io.NopCloser(strings.NewReader(body))
+
+	if got, err := Form("f")(r); got != "7" || err != nil {
+		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// No framework fills a query parameter's variable from these bodies.
+func TestQuery_BodyThatIsNotBound(t *testing.T) {
+	for _, c := range []struct{ method, contentType, body string }{
+		{http.MethodPatch, "application/merge-patch+json", `{"name":"new"}`},
+		{http.MethodPost, "application/geo+json", "\x1f\x8b\x08"},
+		{http.MethodPost, "application/soap+xml", "<r><name>new</name></r>"},
+		{http.MethodPost, "Application/JSON", `{"name":"new"}`},
+		{http.MethodPost, "application/json", `[{"name":"new"},`},
+		{http.MethodDelete, "application/x-www-form-urlencoded", "name=new"},
+	} {
+		r := httptest.NewRequest(c.method, "/?name=old", strings.NewReader(c.body))
+		r.Header.Set("Content-Type", c.contentType)
+		if got, err := Query("name")(r); got != "old" || err != nil {
+			t.Errorf("%+v: %q, %v", c, got, err)
+		}
+	}
+}
