@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/extract"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
@@ -14,7 +15,7 @@ import (
 // it as a form, the form stands for it.
 func BodyHash(r *http.Request) (string, error) {
 	body, err := reqbody.Bytes(r)
-	if errors.Is(err, reqbody.ErrConsumed) && isFormParsed(r) {
+	if errors.Is(err, reqbody.ErrConsumed) && extract.IsFormParsed(r) {
 		body, err = encodeParsedForm(r)
 	}
 	if err != nil {

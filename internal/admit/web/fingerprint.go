@@ -13,6 +13,7 @@ import (
 	"slices"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/extract"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
@@ -33,7 +34,7 @@ const (
 func defaultFingerprint(r *http.Request) (string, error) {
 	// If an outer middleware has parsed the form, PostForm and MultipartForm stand for the body.
 	body, err := reqbody.Bytes(r)
-	if errors.Is(err, reqbody.ErrConsumed) && isFormParsed(r) {
+	if errors.Is(err, reqbody.ErrConsumed) && extract.IsFormParsed(r) {
 		body, err = reqbody.Remainder(r), nil
 	}
 	if err != nil {

@@ -31,16 +31,6 @@ func TestFingerprint_IsStable(t *testing.T) {
 			t.Errorf("%s: %s, %v; want %s", r.Header.Get("Content-Type"), got, err, want)
 		}
 	}
-
-	const want = "8216ad1310bc376d88539303e13b4f5f3ef06d46127dbe34498ca25c70b6c2f5"
-	if got, err := jsonHash(`{"b":[1,"x"],"a":null}`); got != want || err != nil {
-		t.Errorf("JSONHash: %s, %v; want %s", got, err, want)
-	}
-
-	const nested, wantNested = `{"z":[{"b":{},"a":[{"k":"}"}]},[]],"\u0061":{"y":2,"x":1},"a":0} {}`, "21572160cc99c1392e878005cb0fa930293cc0b56eca0d811f35c74ed3f4db18"
-	if got, err := jsonHash(nested); got != wantNested || err != nil {
-		t.Errorf("JSONHash of nested objects: %s, %v; want %s", got, err, wantNested)
-	}
 }
 
 func TestFingerprint_ConsumedBody(t *testing.T) {

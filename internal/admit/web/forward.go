@@ -3,11 +3,33 @@ package web
 import (
 	"net/http"
 
+	"github.com/latchkit/latchkit/internal/admit/web/internal/extract"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/response"
 )
 
 // Adapters import only this package. These are the names that they need from the packages below it.
+
+// Header calls [extract.Header].
+func Header(name string) Value[*http.Request] { return extract.Header(name) }
+
+// Cookie calls [extract.Cookie].
+func Cookie(name string) Value[*http.Request] { return extract.Cookie(name) }
+
+// Query calls [extract.Query].
+func Query(name string) Value[*http.Request] { return extract.Query(name) }
+
+// Form calls [extract.Form].
+func Form(name string) Value[*http.Request] { return extract.Form(name) }
+
+// JSON calls [extract.JSON].
+func JSON(path string) Value[*http.Request] { return extract.JSON(path) }
+
+// JSONHash calls [extract.JSONHash].
+func JSONHash(r *http.Request) (string, error) { return extract.JSONHash(r) }
+
+// AppendValue calls [extract.AppendValue].
+func AppendValue(values []string, value string) []string { return extract.AppendValue(values, value) }
 
 // DefaultBodyBudget is [reqbody.DefaultBudget].
 const DefaultBodyBudget = reqbody.DefaultBudget

@@ -44,13 +44,3 @@ func TestKeys_ManyValuesOfOneName(t *testing.T) {
 		}
 	}
 }
-
-func TestKeys_ManyXMLAttributes(t *testing.T) {
-	start := "<r" + strings.Repeat(` a=">"`, 2*maxFields)
-	if got, err := Query("order")(bodyRequest(xmlType, start+` order="42"/>`)); got != "42" {
-		t.Errorf("the same order: %q, %v", got, err)
-	}
-	if got, err := Query("order")(bodyRequest(xmlType, start+` order="43"/>`)); reasonOf(err) != admit.BadKey {
-		t.Errorf("another order: %q, %v", got, err)
-	}
-}

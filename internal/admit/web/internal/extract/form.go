@@ -1,4 +1,4 @@
-package web
+package extract
 
 import (
 	"bytes"
@@ -46,7 +46,7 @@ func (f field) inForm(r *http.Request) (formValues, error) {
 	var form formValues
 	body, err := decodedBody(r)
 	switch {
-	case isFormParsed(r) && (err == nil || errors.Is(err, reqbody.ErrConsumed)):
+	case IsFormParsed(r) && (err == nil || errors.Is(err, reqbody.ErrConsumed)):
 		// The handler gets r.PostForm, which a middleware may have changed since it was parsed.
 	case err != nil:
 		return form, err
@@ -62,8 +62,8 @@ func (f field) inForm(r *http.Request) (formValues, error) {
 	return form, nil
 }
 
-// isFormParsed reports whether an outer middleware has parsed the body into r.PostForm.
-func isFormParsed(r *http.Request) bool {
+// IsFormParsed reports whether an outer middleware has parsed the body into r.PostForm.
+func IsFormParsed(r *http.Request) bool {
 	switch formatOf(r) {
 	case formatURLEncoded:
 		return hasFormMethod(r) && r.PostForm != nil

@@ -1,10 +1,14 @@
-package web
+package extract
 
 import (
+	"net/http"
 	"slices"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
+
+// Value reads a value from a request.
+type Value = func(*http.Request) (string, error)
 
 const (
 	// verbatimValues is how many values of a name are kept as they were sent. At least two of them are

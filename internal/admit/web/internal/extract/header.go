@@ -1,18 +1,19 @@
-package web
+package extract
 
 import (
 	"fmt"
 	"net/http"
 	"net/textproto"
+	"strconv"
 	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
 // Header reads a header. An Idempotency-Key may be quoted or bare.
-func Header(name string) Value[*http.Request] {
+func Header(name string) Value {
 	admit.RequireName("Header", name)
-	what := "header " + quoted(name)
+	what := "header " + strconv.Quote(name)
 	switch canonical := textproto.CanonicalMIMEHeaderKey(name); canonical {
 	case "Host": // net/http removes it from r.Header.
 		return func(r *http.Request) (string, error) { return admit.Only(what, r.Host) }
@@ -27,9 +28,9 @@ func Header(name string) Value[*http.Request] {
 const maxCookies = 3000
 
 // Cookie reads a cookie.
-func Cookie(name string) Value[*http.Request] {
+func Cookie(name string) Value {
 	admit.RequireName("Cookie", name)
-	what := "cookie " + quoted(name)
+	what := "cookie " + strconv.Quote(name)
 	return func(r *http.Request) (string, error) {
 		var values []string
 		for _, cookie := range r.CookiesNamed(name) {

@@ -1,4 +1,4 @@
-package web
+package extract
 
 import (
 	"bytes"
@@ -17,15 +17,15 @@ import (
 // separated by dots: "events.0.id".
 //
 // The Content-Type does not have to say JSON, because json.Decoder and ShouldBindJSON ignore it.
-func JSON(path string) Value[*http.Request] {
+func JSON(path string) Value {
 	admit.RequireName("JSON", path)
 	names := strings.Split(path, ".")
 	if slices.Contains(names, "") {
-		panic("latchkit: JSON(" + quoted(path) + "): a name in the path is empty")
+		panic("latchkit: JSON(" + strconv.Quote(path) + "): a name in the path is empty")
 	}
 
 	// Bind fills a nested struct field from a flat query parameter or form field of its name.
-	f := field{name: names[len(names)-1], what: "JSON field " + quoted(path)}
+	f := field{name: names[len(names)-1], what: "JSON field " + strconv.Quote(path)}
 	return func(r *http.Request) (string, error) {
 		body, err := decodedBody(r)
 		if err != nil {
@@ -55,7 +55,7 @@ func JSON(path string) Value[*http.Request] {
 
 		value, err := f.resolve(values, others)
 		if keyErr := (*admit.KeyError)(nil); errors.As(err, &keyErr) && len(keyErr.Values) > 0 && len(inQuery) > 0 {
-			keyErr.Text += "; the query parameter " + quoted(f.name) + " counts as one of them"
+			keyErr.Text += "; the query parameter " + strconv.Quote(f.name) + " counts as one of them"
 		}
 		return value, err
 	}

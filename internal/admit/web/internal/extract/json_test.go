@@ -1,4 +1,4 @@
-package web
+package extract
 
 import (
 	"encoding/json"
@@ -81,6 +81,19 @@ func TestJSON_NumberSpellings(t *testing.T) {
 
 func jsonHash(body string) (string, error) {
 	return JSONHash(httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)))
+}
+
+// Responses are stored under these values, so a change would break retries during an upgrade.
+func TestJSONHash_IsStable(t *testing.T) {
+	const want = "8216ad1310bc376d88539303e13b4f5f3ef06d46127dbe34498ca25c70b6c2f5"
+	if got, err := jsonHash(`{"b":[1,"x"],"a":null}`); got != want || err != nil {
+		t.Errorf("JSONHash: %s, %v; want %s", got, err, want)
+	}
+
+	const nested, wantNested = `{"z":[{"b":{},"a":[{"k":"}"}]},[]],"\u0061":{"y":2,"x":1},"a":0} {}`, "21572160cc99c1392e878005cb0fa930293cc0b56eca0d811f35c74ed3f4db18"
+	if got, err := jsonHash(nested); got != wantNested || err != nil {
+		t.Errorf("JSONHash of nested objects: %s, %v; want %s", got, err, wantNested)
+	}
 }
 
 func TestJSONHash_EqualOnlyForEqualDocuments(t *testing.T) {

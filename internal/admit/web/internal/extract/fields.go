@@ -1,4 +1,4 @@
-package web
+package extract
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
@@ -27,9 +28,9 @@ type field struct {
 }
 
 // Query reads a query parameter.
-func Query(name string) Value[*http.Request] {
+func Query(name string) Value {
 	admit.RequireName("Query", name)
-	f := field{name: name, what: "query parameter " + quoted(name)}
+	f := field{name: name, what: "query parameter " + strconv.Quote(name)}
 	return func(r *http.Request) (string, error) {
 		if exceedsFieldLimit(r.URL.RawQuery) {
 			return "", admit.Invalid(fmt.Sprintf("the query has more than %d parameters", maxFields), nil)
@@ -48,9 +49,9 @@ func Query(name string) Value[*http.Request] {
 }
 
 // Form reads a field of a URL-encoded or multipart body.
-func Form(name string) Value[*http.Request] {
+func Form(name string) Value {
 	admit.RequireName("Form", name)
-	f := field{name: name, what: "form field " + quoted(name)}
+	f := field{name: name, what: "form field " + strconv.Quote(name)}
 	return func(r *http.Request) (string, error) {
 		if format := formatOf(r); format != formatURLEncoded && format != formatMultipart && r.PostForm[name] == nil {
 			if r.ContentLength == 0 {

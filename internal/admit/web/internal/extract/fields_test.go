@@ -1,4 +1,4 @@
-package web
+package extract
 
 import (
 	"io"
@@ -6,6 +6,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/latchkit/latchkit/internal/admit"
 )
 
 func TestForm_ParsedByOuterMiddleware(t *testing.T) {
@@ -50,5 +52,21 @@ func TestQuery_BodyThatIsNotBound(t *testing.T) {
 		if got, err := Query("name")(r); got != "old" || err != nil {
 			t.Errorf("%+v: %q, %v", c, got, err)
 		}
+	}
+}
+
+func TestKeys_ManyXMLAttributes(t *testing.T) {
+	key := func(body string) (string, error) {
+		r := httptest.NewRequest(http.MethodPost, "/?order=42", strings.NewReader(body))
+		r.Header.Set("Content-Type", "application/xml")
+		return Query("order")(r)
+	}
+
+	start := "<r" + strings.Repeat(` a=">"`, 2*maxFields)
+	if got, err := key(start + ` order="42"/>`); got != "42" {
+		t.Errorf("the same order: %q, %v", got, err)
+	}
+	if got, err := key(start + ` order="43"/>`); reasonOf(err) != admit.BadKey {
+		t.Errorf("another order: %q, %v", got, err)
 	}
 }
