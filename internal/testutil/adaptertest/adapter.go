@@ -89,3 +89,11 @@ type Result struct {
 }
 
 func (a Result) handled() bool { return a.Reason == 0 && !a.Failed && a.Err == nil }
+
+// Contract is an Adapter that obeys Options.OptionalKey and Options.FailOpen, with its marks. A call
+// with an empty ID has no key.
+type Contract struct {
+	Adapter
+	// MarkFailed and MarkDone get the context that Service.Handle got.
+	MarkFailed, MarkDone func(ctx context.Context)
+}

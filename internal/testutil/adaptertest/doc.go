@@ -1,5 +1,20 @@
-// Package adaptertest has the cases that every adapter must pass, over loopback connections.
+// Package adaptertest has the cases that every adapter must pass, over loopback connections. It has no
+// tests of its own: each adapter runs a feature's cases in a test of the feature's name.
 //
-// Run has the cases that need only a call and a response, and takes an Adapter. RunHTTP adds those
-// about routers, bodies and encodings, over HTTP/1.1 and HTTP/2, and takes an HTTP.
+//	-run             files
+//	TestLock         lock.go
+//	TestLeaseLost    leaselost.go
+//	TestRejection    rejection.go
+//	TestKeys         keys.go, paths.go, reading.go, optional.go
+//	TestBody         body.go, slowclient.go
+//	TestCooldown     cooldown.go
+//	TestReplay       replay.go, replay_http.go, fingerprint.go
+//	TestIdempotency  idempotency.go
+//	TestSuccess      success.go, success_http.go, marks.go
+//	TestFailOpen     failopen.go
+//	TestStreaming    streaming.go
+//
+// A new case is a row in the list at the top of its file. An adapter describes itself in its
+// adapter_test.go, as an [Adapter] or an [HTTP]. A new key function is added to [Keys] and [Keys.Make]
+// in keyfuncs.go, to [NetHTTPKeys], and to the variable keys in the other HTTP adapters.
 package adaptertest

@@ -3,12 +3,16 @@ package adaptertest
 import (
 	"context"
 	"errors"
+	"log/slog"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
@@ -125,4 +129,73 @@ func wait(t *testing.T, done <-chan struct{}) {
 	case <-time.After(waitTimeout):
 		t.Fatal("timed out")
 	}
+}
+
+// waitTimeout is how long a test waits for something that must happen.
+const waitTimeout = 10 * time.Second
+
+const keep = time.Hour
+
+// waitForFirst keeps a retry from finding the key busy. On a loaded machine a response may be sent
+// before its stored copy is written.
+var waitForFirst = []core.Option{core.WithWait(waitTimeout)}
+
+// locksOn returns locks whose keys belong to the test, and closes them when it ends.
+func locksOn(t *testing.T, backend core.Backend, opts ...core.Option) *core.Locks {
+	t.Helper()
+	locks, err := core.New(backend, append(opts, core.WithPrefix(t.Name()+":"))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+		defer cancel()
+		if err := locks.Close(ctx); err != nil {
+			t.Errorf("Close: %v", err)
+		}
+	})
+	return locks
+}
+
+// keyRecorder is a Locker that records the keys it is asked for.
+type keyRecorder struct {
+	core.Locker
+	mu   sync.Mutex
+	keys []string
+}
+
+func (r *keyRecorder) Acquire(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
+	r.mu.Lock()
+	r.keys = append(r.keys, key)
+	r.mu.Unlock()
+	return r.Locker.Acquire(ctx, key, opts...)
+}
+
+// take returns the keys since the last call.
+func (r *keyRecorder) take() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	keys := r.keys
+	r.keys = nil
+	return keys
+}
+
+func newKeyRecorder(t *testing.T) *keyRecorder { return &keyRecorder{Locker: locktest.New(t)} }
+
+// discardLogs keeps what the cases log on purpose out of the test's output.
+func discardLogs(t *testing.T) {
+	logtest.Capture(t) // restores the logger afterwards
+	slog.SetDefault(slog.New(slog.DiscardHandler))
+}
+
+// loseOrder makes a handler lose its lease on order 42, and returns the cause that its context gives.
+func loseOrder(ctx context.Context, locks *core.Locks) error {
+	if err := locks.ForceRelease(context.WithoutCancel(ctx), "order:42"); err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(waitTimeout):
+	}
+	return context.Cause(ctx)
 }

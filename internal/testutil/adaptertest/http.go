@@ -36,6 +36,8 @@ type HTTP struct {
 	// Buffered is set for a framework that is not built on net/http and sends a response only after
 	// its handler has returned. It neither streams nor sniffs, and an error replaces the response.
 	Buffered bool
+	// NoRedis leaves out the cases on Redis. It is for a second router under an adapter that runs them.
+	NoRedis bool
 	// Skip gives, by the name of a case about keys, the reason why it does not apply.
 	Skip map[string]string
 }
@@ -134,30 +136,6 @@ func (set OptionSet[O]) Make(o HTTPOptions) []O {
 		opts = append(opts, set.Success(o.Success))
 	}
 	return opts
-}
-
-func byParam(name string) Key           { return Key{From: "param", Name: name} }
-func named(name string, of Key) Key     { return Key{From: "named", Name: name, Of: []Key{of}} }
-func join(of ...Key) Key                { return Key{From: "join", Of: of} }
-func from(what string, name string) Key { return Key{From: what, Name: name} }
-
-// RunHTTP runs all cases, those of Run among them, over HTTP/1.1 and HTTP/2.
-func RunHTTP(t *testing.T, h HTTP) {
-	discardLogs(t)
-
-	protos := []string{"HTTP/1.1", "HTTP/2.0"}
-	if h.Buffered {
-		protos = protos[:1] // the framework would get the same requests again
-	}
-
-	for _, proto := range protos {
-		t.Run(strings.ReplaceAll(proto, "/", ""), func(t *testing.T) {
-			Run(t, h.adapter(proto))
-			for _, c := range httpCases {
-				t.Run(c.name, func(t *testing.T) { c.run(t, h, proto) })
-			}
-		})
-	}
 }
 
 // adapter makes the neutral cases run over HTTP.
@@ -308,3 +286,22 @@ func (r reply) problem() (p problem) {
 	_ = json.Unmarshal([]byte(r.body), &p)
 	return p
 }
+
+// start starts a service with routes. By default a route is a POST that succeeds.
+func (h HTTP) start(t *testing.T, proto string, routes ...Route) *service {
+	t.Helper()
+	for i := range routes {
+		if routes[i].Handler == nil {
+			routes[i].Handler = func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) }
+		}
+		if routes[i].Method == "" {
+			routes[i].Method = http.MethodPost
+		}
+	}
+	return start(t, proto, h.Mount(t, routes...))
+}
+
+var (
+	jsonType = http.Header{"Content-Type": {"application/json"}}
+	formType = http.Header{"Content-Type": {"application/x-www-form-urlencoded"}}
+)

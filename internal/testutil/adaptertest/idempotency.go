@@ -2,9 +2,7 @@ package adaptertest
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
@@ -13,8 +11,6 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/internal/admit"
-	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -48,33 +44,13 @@ type Handling struct {
 	IsWriterWrapped bool
 }
 
-// RunIdempotency runs the cases of RunContract, and those that only HTTP has.
-func RunIdempotency[K, O, M any](t *testing.T, a Idempotency[K, O, M]) {
-	RunContract(t, a.contract())
-
-	for _, test := range []struct {
-		name string
-		run  func(*testing.T)
-	}{
-		{"Idempotency", a.testIdempotency},
-		{"Idempotency shares its responses with By", a.testSameAsBy},
-		{"an optional user", a.testOptionalUser},
-		{"invalid arguments", a.testInvalidArguments},
-		{"the error of a key function is logged", a.testKeyErrorIsLogged},
-		{"the replay header", a.testReplayHeader},
-		{"a notification that fails with 200", a.testFailedNotification},
-		{"marks reach every middleware", a.testMarksReachEveryMiddleware},
-		{"marks outside a middleware", a.testMarksOutsideMiddleware},
-		{"absent, invalid and misplaced values", a.testOptionalValues},
-		{"Optional changes no key", a.testOptionalChangesNoKey},
-		{"Join reads optional parts first", a.testJoinOrder},
-		{"an absent fingerprint", a.testAbsentFingerprint},
-		{"a request that passes is left alone", a.testKeylessRequestIsLeftAlone},
-		{"an upload that passes leaves no files", a.testKeylessUpload},
-		{"a request that passes keeps an outer submission", a.testOuterSubmission},
-	} {
-		t.Run(test.name, test.run)
-	}
+// RunIdempotency runs the cases about the function Idempotency.
+func (a Idempotency[K, O, M]) RunIdempotency(t *testing.T) {
+	discardLogs(t)
+	t.Run("Idempotency", a.testIdempotency)
+	t.Run("Idempotency shares its responses with By", a.testSameAsBy)
+	t.Run("an optional user", a.testOptionalUser)
+	t.Run("invalid arguments", a.testInvalidArguments)
 }
 
 type handlingKey struct{}
@@ -238,117 +214,4 @@ func (a Idempotency[K, O, M]) testInvalidArguments(t *testing.T) {
 			create()
 		}()
 	}
-}
-
-func (a Idempotency[K, O, M]) testKeyErrorIsLogged(t *testing.T) {
-	failing := a.Keys.Custom(func(*http.Request) (string, error) { return "", errors.New("no session store") })
-	opts := a.on(locktest.New(t))
-
-	for name, c := range map[string]struct {
-		middleware M
-		wantLines  int
-	}{
-		"By":               {a.By(failing, opts...), 1},
-		"Idempotency":      {a.Idempotency(a.Keys.Named("user", failing), keep, opts...), 1},
-		"WithFingerprint":  {a.Idempotency(a.user(), keep, append(opts, a.WithFingerprint(failing))...), 1},
-		"a missing header": {a.By(a.Keys.Header("Absent"), opts...), 0},
-		"malformed JSON":   {a.By(a.Keys.JSON("id"), opts...), 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			log := logtest.Capture(t)
-			request := step{header: fromAda, body: "{", want: "bad key"}
-			a.start(t, countRuns(), c.middleware).wantSteps(t, request, request, request)
-
-			text := log.String()
-			if strings.Count(text, "key function") != c.wantLines || strings.Count(text, "no session store") != c.wantLines {
-				t.Errorf("want %d lines with the cause, got\n%s", c.wantLines, text)
-			}
-		})
-	}
-}
-
-func (a Idempotency[K, O, M]) testReplayHeader(t *testing.T) {
-	service := a.start(t, countRuns(), a.Idempotency(a.user(), keep, a.on(locktest.New(t), a.WithReplayHeader("x-cache-hit"))...))
-	for _, want := range []string{"", "true"} {
-		got := service.do(t.Context(), http.MethodPost, "/o/1", fromAda, nil)
-		if got.body != "run 1" || got.header.Get("X-Cache-Hit") != want || got.header.Get("Idempotency-Replayed") != "" {
-			t.Errorf("%+v, want X-Cache-Hit: %s", got, want)
-		}
-	}
-}
-
-// A payment provider delivers a notification until it gets the body "success".
-func (a Idempotency[K, O, M]) testFailedNotification(t *testing.T) {
-	var deliveries, bookings atomic.Int32
-	notify := func(h Handling) error {
-		body := "success"
-		if deliveries.Add(1) == 1 {
-			h.MarkFailed()
-			body = "fail"
-		} else {
-			bookings.Add(1)
-		}
-		_, err := io.WriteString(h.W, body)
-		return err
-	}
-
-	locks := locksOn(t, core.Redis(redistest.Start(t).Client()))
-	acceptsAll := a.Options.Success(func(int) bool { return true })
-	a.start(t, notify, a.By(a.Keys.Form("notify_id"), a.on(locks, a.Options.Replay(keep), acceptsAll)...)).wantSteps(t,
-		step{header: formType, body: "notify_id=7", want: "fail"},
-		step{header: formType, body: "notify_id=7", want: "success"},
-		step{header: formType, body: "notify_id=7", want: "replayed success"},
-	)
-	if bookings.Load() != 1 {
-		t.Errorf("booked %d times", bookings.Load())
-	}
-}
-
-func (a Idempotency[K, O, M]) testMarksReachEveryMiddleware(t *testing.T) {
-	locks := locktest.New(t)
-	count := countRuns()
-	handle := func(h Handling) error {
-		switch h.R.Header.Get("Mark") {
-		case "failed":
-			h.MarkFailed()
-		case "done":
-			h.MarkDone()
-			panic("after the commit")
-		}
-		return count(h)
-	}
-
-	a.start(t, handle,
-		a.Idempotency(a.user(), keep, a.on(locks)...),
-		a.By(a.Optional(a.Keys.Header("Absent")), a.on(locks)...),
-		a.By(a.Keys.Header("Order"), a.on(locks, a.Options.Cooldown(keep))...),
-	).wantSteps(t,
-		step{header: withKey("a", "User", "ada", "Order", "1", "Mark", "failed"), want: "run 1"},
-		step{header: withKey("a", "User", "ada", "Order", "1"), want: "run 2"},
-		step{header: withKey("b", "User", "ada", "Order", "2", "Mark", "done"), want: "500"},
-		step{header: withKey("b", "User", "ada", "Order", "3"), want: "completed"},
-		step{header: withKey("c", "User", "ada", "Order", "2"), want: "completed"},
-	)
-}
-
-func (a Idempotency[K, O, M]) testMarksOutsideMiddleware(t *testing.T) {
-	count := countRuns()
-	a.start(t, func(h Handling) error {
-		h.MarkDone()
-		h.MarkFailed()
-		return count(h)
-	}).wantSteps(t, step{want: "run 1"}, step{want: "run 2"})
-}
-
-func (a Idempotency[K, O, M]) testOuterSubmission(t *testing.T) {
-	locks := locktest.New(t)
-	showSubmission := func(h Handling) error {
-		_, err := io.WriteString(h.W, admit.SubmissionOf(h.R.Context()).Key)
-		return err
-	}
-
-	a.start(t, showSubmission,
-		a.By(a.Keys.Param("id"), a.on(locks, a.Options.Replay(keep))...),
-		a.Idempotency(a.user(), keep, a.on(locks)...),
-	).wantSteps(t, step{want: "id:1"})
 }

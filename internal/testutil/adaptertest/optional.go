@@ -2,6 +2,7 @@ package adaptertest
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +15,32 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
+
+// RunOptional runs the cases about Optional.
+func (c Contract) RunOptional(t *testing.T) {
+	c.run(t, []contractCase{
+		{"a call without a key passes", keylessCallPasses},
+		{"a call without a key ends with its client", keylessCallEndsWithClient},
+		{"an optional key that is present is locked", optionalKeyIsLocked},
+	})
+}
+
+// RunOptional runs the cases of [Contract.RunOptional], and those that only HTTP has.
+func (a Idempotency[K, O, M]) RunOptional(t *testing.T) {
+	a.contract().RunOptional(t)
+	t.Run("absent, invalid and misplaced values", a.testOptionalValues)
+	t.Run("Optional changes no key", a.testOptionalChangesNoKey)
+	t.Run("Join reads optional parts first", a.testJoinOrder)
+	t.Run("an absent fingerprint", a.testAbsentFingerprint)
+	t.Run("the error of a key function is logged", a.testKeyErrorIsLogged)
+	t.Run("a request that passes is left alone", a.testKeylessRequestIsLeftAlone)
+	t.Run("an upload that passes leaves no files", a.testKeylessUpload)
+	t.Run("a request that passes keeps an outer submission", a.testOuterSubmission)
+}
 
 // keyOf sends a POST under key. It returns the locked key, "passes", or the status of a rejection.
 func (a Idempotency[K, O, M]) keyOf(key K, query string, header http.Header, body string) string {
@@ -229,4 +254,121 @@ func (a Idempotency[K, O, M]) testKeylessUpload(t *testing.T) {
 		step{header: http.Header{"Content-Type": {form.FormDataContentType()}}, body: body.String(), want: "1 file"},
 	)
 	testwait.Until(t, "the temporary file to be removed", func() bool { return countFiles() == 0 })
+}
+
+// RunKeylessContext checks that an access log around a request that passes without a key sees the
+// context that it would see without the lock. mount is as in [RunSuccess].
+func RunKeylessContext(t *testing.T, mount func(chain []Link) http.Handler) {
+	lock := Link{IsKeyless: true, Lock: HTTPOptions{Options: Options{Locker: locktest.New(t), Replay: keep}}}
+	var before, after context.Context
+	accessLog := Link{Step: func(a Actions) {
+		before = a.Context()
+		a.Next()
+		after = a.Context()
+	}}
+	setTenant := Link{Step: func(a Actions) { a.SetContext(context.WithValue(a.Context(), tenantKey{}, "acme")) }}
+
+	Post(mount([]Link{accessLog, lock, setTenant}), "/1", "")
+	if got := after.Value(tenantKey{}); got != "acme" {
+		t.Errorf("the access log reads the tenant %v, want acme", got)
+	}
+
+	Post(mount([]Link{accessLog, lock, {Step: do()}}), "/1", "")
+	if after != before {
+		t.Errorf("no handler has set a context, but the access log gets %v", after)
+	}
+}
+
+func keylessCallPasses(t *testing.T, c Contract) {
+	locker := &keyRecorder{Locker: c.locks(t)}
+	submissions := make(chan admit.Submission, 2)
+	call := c.Serve(t, Service{Options: Options{Locker: locker, OptionalKey: true, Replay: keep},
+		Handle: func(ctx context.Context, _ string) error {
+			if missed, ok := admit.BypassOf(ctx); !ok || missed != "" {
+				t.Errorf("BypassOf returned %q, %v", missed, ok)
+			}
+			c.MarkDone(ctx)
+			submissions <- admit.SubmissionOf(ctx)
+			return nil
+		}})
+
+	for range 2 {
+		if result := call(t.Context(), "pay", ""); !result.handled() || result.Replayed {
+			t.Fatalf("%+v", result)
+		}
+	}
+	if keys := locker.take(); len(keys) > 0 {
+		t.Errorf("locked %q", keys)
+	}
+	if first, second := <-submissions, <-submissions; first.Key == "" || first.Key == second.Key || first.Keep != keep {
+		t.Errorf("the submissions are %+v and %+v, want two random keys", first, second)
+	}
+}
+
+func keylessCallEndsWithClient(t *testing.T, c Contract) {
+	client, disconnect := context.WithCancel(t.Context())
+	ended := make(chan struct{})
+	call := c.Serve(t, Service{Options: Options{Locker: c.locks(t), OptionalKey: true, Replay: keep},
+		Handle: func(ctx context.Context, _ string) error {
+			disconnect()
+			select {
+			case <-ctx.Done():
+				close(ended)
+			case <-t.Context().Done():
+			}
+			return ctx.Err()
+		}})
+
+	call(client, "pay", "")
+	wait(t, ended)
+}
+
+func optionalKeyIsLocked(t *testing.T, c Contract) {
+	locks := c.locks(t)
+	call := c.Serve(t, Service{Options: Options{Locker: locks, OptionalKey: true}, Handle: succeed})
+	defer release(t, hold(t, locks, "order:42"))
+
+	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Busy {
+		t.Errorf("%+v, want busy", result)
+	}
+}
+
+func (a Idempotency[K, O, M]) testKeyErrorIsLogged(t *testing.T) {
+	failing := a.Keys.Custom(func(*http.Request) (string, error) { return "", errors.New("no session store") })
+	opts := a.on(locktest.New(t))
+
+	for name, c := range map[string]struct {
+		middleware M
+		wantLines  int
+	}{
+		"By":               {a.By(failing, opts...), 1},
+		"Idempotency":      {a.Idempotency(a.Keys.Named("user", failing), keep, opts...), 1},
+		"WithFingerprint":  {a.Idempotency(a.user(), keep, append(opts, a.WithFingerprint(failing))...), 1},
+		"a missing header": {a.By(a.Keys.Header("Absent"), opts...), 0},
+		"malformed JSON":   {a.By(a.Keys.JSON("id"), opts...), 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log := logtest.Capture(t)
+			request := step{header: fromAda, body: "{", want: "bad key"}
+			a.start(t, countRuns(), c.middleware).wantSteps(t, request, request, request)
+
+			text := log.String()
+			if strings.Count(text, "key function") != c.wantLines || strings.Count(text, "no session store") != c.wantLines {
+				t.Errorf("want %d lines with the cause, got\n%s", c.wantLines, text)
+			}
+		})
+	}
+}
+
+func (a Idempotency[K, O, M]) testOuterSubmission(t *testing.T) {
+	locks := locktest.New(t)
+	showSubmission := func(h Handling) error {
+		_, err := io.WriteString(h.W, admit.SubmissionOf(h.R.Context()).Key)
+		return err
+	}
+
+	a.start(t, showSubmission,
+		a.By(a.Keys.Param("id"), a.on(locks, a.Options.Replay(keep))...),
+		a.Idempotency(a.user(), keep, a.on(locks)...),
+	).wantSteps(t, step{want: "id:1"})
 }

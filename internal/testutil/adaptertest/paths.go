@@ -7,16 +7,25 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
-// RunPaths runs the cases that depend on how the router finds routes and parameters.
+// pathCases depend on how the router finds routes and parameters.
+var pathCases = []httpCase{
+	{"undeclared parameter", undeclaredParam},
+	{"no route matched", unmatchedRoute},
+	{"levels", middlewareLevels},
+	{"escaped paths", escapedPaths},
+	{"trailing slash", trailingSlash},
+}
+
+// RunPaths runs the cases that depend on the router, so an adapter calls it for each of the router's settings.
 func RunPaths(t *testing.T, h HTTP) {
 	discardLogs(t)
-	for _, c := range httpCases {
-		switch c.name {
-		case "keys", "levels", "escaped paths", "trailing slash", "no route matched", "undeclared parameter":
-			t.Run(c.name, func(t *testing.T) { c.run(t, h, "HTTP/1.1") })
-		}
+	t.Run("keys", func(t *testing.T) { keys(t, h, "HTTP/1.1") })
+	for _, c := range pathCases {
+		t.Run(c.name, func(t *testing.T) { c.run(t, h, "HTTP/1.1") })
 	}
 	t.Run("random paths", func(t *testing.T) { randomPaths(t, h) })
 }
@@ -97,4 +106,128 @@ func randomPath(random *rand.Rand, resource string) string {
 // isPathChar reports whether RFC 3986 allows c in a path segment without escaping.
 func isPathChar(c byte) bool {
 	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || strings.IndexByte("-._~!$&'()*+,;=:@", c) >= 0
+}
+
+func undeclaredParam(t *testing.T, h HTTP, proto string) {
+	locker := newKeyRecorder(t)
+	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("orderID"), Options: HTTPOptions{Options: Options{Locker: locker}}})
+	logged := logtest.Capture(t)
+	got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil)
+	if got.status != http.StatusInternalServerError || len(locker.take()) != 0 {
+		t.Errorf("%+v, want 500", got)
+	}
+	if strings.Contains(got.body, "orderID") {
+		t.Errorf("the body tells the client of the program's mistake: %s", got.body)
+	}
+	if text := logged.String(); !strings.Contains(text, "orderID") {
+		t.Errorf("logged %q, want the parameter", text)
+	}
+}
+
+func unmatchedRoute(t *testing.T, h HTTP, proto string) {
+	for _, level := range h.Levels {
+		t.Run(string(level), func(t *testing.T) {
+			locker := newKeyRecorder(t)
+			service := h.start(t, proto, Route{Level: level, Path: "/g/o/:id", Key: byParam("id"),
+				Options: HTTPOptions{Options: Options{Locker: locker}}})
+			for _, q := range []struct {
+				method, target string
+				status         []int
+			}{
+				{http.MethodPost, "/nowhere", []int{404}},
+				{http.MethodPost, "/g/nowhere", []int{404}},
+				{http.MethodGet, "/g/o/42", []int{404, 405}},
+				{http.MethodOptions, "/g/o/42", []int{204, 404, 405}},
+			} {
+				got := service.do(t.Context(), q.method, q.target, nil, nil)
+				ok := false
+				for _, s := range q.status {
+					ok = ok || got.status == s
+				}
+				if keys := locker.take(); !ok || len(keys) != 0 {
+					t.Errorf("%s %s: %d, keys %q; want one of %v and none", q.method, q.target, got.status, keys, q.status)
+				}
+			}
+		})
+	}
+}
+
+func middlewareLevels(t *testing.T, h HTTP, proto string) {
+	for _, level := range h.Levels {
+		for _, perRoute := range []bool{false, true} {
+			locker, pattern := newKeyRecorder(t), ""
+			service := h.start(t, proto, Route{Level: level, Path: "/g/o/:id", Key: byParam("id"),
+				Options: HTTPOptions{Options: Options{Locker: locker, PerRoute: perRoute}},
+				Handler: func(w http.ResponseWriter, r *http.Request) error { pattern = r.Pattern; return respond(w, nil) }})
+			got := service.do(t.Context(), http.MethodPost, "/g/o/42", nil, nil)
+			keys := locker.take()
+			if got.status != http.StatusCreated || len(keys) != 1 {
+				t.Errorf("%s: %d, keys %q", level, got.status, keys)
+				continue
+			}
+			route := strings.NewReplacer(`\(`, ":", `\)`, "").Replace(keys[0]) // net/http writes {id}
+			want := "POST /g/o/:id id:42"
+			if strings.HasPrefix(pattern, "/g/o/{") { // a route of chi's does not say its method
+				want = strings.TrimPrefix(want, "POST ")
+			}
+			if perRoute && route != want || !perRoute && keys[0] != "id:42" {
+				t.Errorf("%s: key %q, per route %v", level, keys[0], perRoute)
+			}
+			if strings.ContainsAny(keys[0], "{}") {
+				t.Errorf("%s: key %q chooses a slot", level, keys[0])
+			}
+		}
+	}
+}
+
+func escapedPaths(t *testing.T, h HTTP, proto string) {
+	locker := newKeyRecorder(t)
+	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}}})
+	for target, want := range map[string]string{
+		"/o/ab":           "id:ab",
+		"/o/a%62":         "id:ab",
+		"/o/%61%62":       "id:ab",
+		"/o/a%2562":       "id:a%62",
+		"/o/a%2562%62":    "id:a%62b",
+		"/o/a+b":          "id:a+b",
+		"/o/a+b%62":       "id:a+bb",
+		"/o/a%2Bb":        "id:a+b",
+		"/o/a%20b":        "id:a b",
+		"/o/a%20b+%62":    "id:a b+b",
+		"/o/%C3%A9":       "id:é",
+		"/o/a:b@c":        `id:a\:b@c`,
+		"/o/a%3Ab%40c":    `id:a\:b@c`,
+		"/o/%25":          "id:%",
+		"/o/%E0%A4%A":     "", // no escape at all: net/http refuses it
+		"/o/x%3Fy%23%2B+": "id:x?y#++",
+	} {
+		got := service.do(t.Context(), http.MethodPost, target, nil, nil)
+		keys := locker.take()
+		if want == "" {
+			if len(keys) != 0 {
+				t.Errorf("%s: keys %q", target, keys)
+			}
+			continue
+		}
+		if h.ReadsPlusAsSpace && strings.Contains(target, "+") && got.status == http.StatusBadRequest {
+			continue
+		}
+		if got.status != http.StatusCreated || len(keys) != 1 || keys[0] != want {
+			t.Errorf("%s: %d, keys %q, want %q", target, got.status, keys, want)
+		}
+	}
+}
+
+func trailingSlash(t *testing.T, h HTTP, proto string) {
+	locker := newKeyRecorder(t)
+	service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}}})
+	got := service.do(t.Context(), http.MethodPost, "/o/42/", nil, nil)
+	for _, key := range locker.take() { // where the framework takes it for the route at all
+		if key != "id:42" && key != "id:42/" {
+			t.Errorf("key %q", key)
+		}
+	}
+	if got.status == http.StatusInternalServerError {
+		t.Errorf("%+v", got)
+	}
 }

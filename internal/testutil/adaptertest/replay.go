@@ -14,25 +14,38 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
-// In these cases the order's ID stands for the client's idempotency key.
-var replayCases = []struct {
-	name string
-	run  func(*testing.T, Adapter)
-}{
-	{"fifty at once and fifty later get one response", duplicatesGetOneResponse},
-	{"busy during the first", busyDuringFirstRequest},
-	{"another request under the key", mismatchIsImmediate},
-	{"a failure frees the key for the next waiter", failureFreesKey},
-	{"a panic frees the key", replayPanics},
-	{"the work goes on when its client hangs up", continuesAfterDisconnect},
-	{"a detached handler ends with its lock, with the engine and at its deadline", detachedHandlerEnds},
-	{"a response too large to store", tooLarge},
-	{"the lock is lost, and the response is stored", storedAfterLoss},
-	{"a slow backend does not delay the response", slowBackend},
-	{"storing costs no extra round trip", noExtraRoundTrip},
+// ReplayCases are about WithReplay. The order's ID stands for the client's idempotency key. The cases
+// that only HTTP has are in replay_http.go.
+var ReplayCases = Feature{
+	needsReplay: true,
+	common: []commonCase{
+		{"fifty at once and fifty later get one response", duplicatesGetOneResponse},
+		{"busy during the first", busyDuringFirstRequest},
+		{"another request under the key", mismatchIsImmediate},
+		{"a failure frees the key for the next waiter", failureFreesKey},
+		{"a panic frees the key", replayPanics},
+		{"the work goes on when its client hangs up", continuesAfterDisconnect},
+		{"a detached handler ends with its lock, with the engine and at its deadline", detachedHandlerEnds},
+		{"a response too large to store", tooLarge},
+		{"the lock is lost, and the response is stored", storedAfterLoss},
+		{"a slow backend does not delay the response", slowBackend},
+		{"storing costs no extra round trip", noExtraRoundTrip},
+	},
+	http: []httpCase{
+		{"what is stored", whatIsStored},
+		{"what is the same request", sameRequest},
+		{"HEAD, and no body", withoutBody},
+		{"a truncated response", truncatedResponse},
+		{"compressed outside", compressedOutside},
+		{"compressed inside", compressedInside},
+		{"typed at the flush", typeSniffedAtFlush},
+		{"a key that was completed with the core API", foreignResult},
+		{"an encoded body and another client", encodedForAnotherClient},
+		{"values added to outer headers", addedHeaderValues},
+		{"a mismatch is never stored", mismatchIsNeverStored},
+		{"the handler sees its submission", handlerSeesSubmission},
+	},
 }
-
-const keep = time.Hour
 
 func (a Result) isReplayOf(first Result) bool {
 	return a.handled() && a.Replayed && a.Text == first.Text

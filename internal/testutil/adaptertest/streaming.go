@@ -5,11 +5,21 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core/locktest"
 )
+
+// StreamingCases are about responses that are sent while the handler runs.
+var StreamingCases = Feature{
+	http: []httpCase{
+		{"a flush is obeyed", flushIsObeyed},
+		{"server-sent events", serverSentEvents},
+		{"websocket", upgrade},
+	},
+}
 
 func serverSentEvents(t *testing.T, h HTTP, proto string) {
 	h.skipIfBuffered(t)
@@ -92,5 +102,44 @@ func upgrade(t *testing.T, h HTTP, proto string) {
 		}
 		_ = res.Body.Close()
 		wantFree(t, locks, "id:42") // a connection is not a response, so it is never a success
+	}
+}
+
+// A webhook's handler acknowledges the event first, and then does the work.
+func flushIsObeyed(t *testing.T, h HTTP, proto string) {
+	h.skipIfBuffered(t)
+	for status, body := range map[int]string{http.StatusOK: "success", http.StatusNoContent: ""} {
+		for _, options := range []Options{{}, {Replay: keep}} {
+			options.Locker = locktest.New(t)
+			received := make(chan struct{})
+			service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: options},
+				Handler: func(w http.ResponseWriter, _ *http.Request) error {
+					if body != "" {
+						w.Header().Set("Content-Length", strconv.Itoa(len(body)))
+					}
+					w.WriteHeader(status)
+					_, _ = io.WriteString(w, body)
+					w.(http.Flusher).Flush()
+
+					select {
+					case <-received:
+					case <-time.After(waitTimeout):
+						t.Errorf("the client has not received the flushed %d", status)
+					}
+					return nil
+				}})
+
+			res, err := service.client.Post(service.url+"/o/1", "", nil)
+			if err != nil {
+				t.Fatal(err)
+			}
+			got := make([]byte, len(body))
+			_, err = io.ReadFull(res.Body, got)
+			close(received)
+			_ = res.Body.Close()
+			if res.StatusCode != status || string(got) != body || err != nil {
+				t.Errorf("%d %q, %v; want %d %q", res.StatusCode, got, err, status, body)
+			}
+		}
 	}
 }

@@ -47,3 +47,12 @@ func (ks Keys[K]) Make(k Key) K {
 		}[k.From](k.Name)
 	}
 }
+
+func byParam(name string) Key           { return Key{From: "param", Name: name} }
+func named(name string, of Key) Key     { return Key{From: "named", Name: name, Of: []Key{of}} }
+func join(of ...Key) Key                { return Key{From: "join", Of: of} }
+func from(what string, name string) Key { return Key{From: what, Name: name} }
+
+func custom(key string, err error) Key {
+	return Key{From: "custom", Custom: func(*http.Request) (string, error) { return key, err }}
+}

@@ -2,7 +2,6 @@ package adaptertest
 
 import (
 	"compress/gzip"
-	"context"
 	"fmt"
 	"io"
 	"maps"
@@ -11,12 +10,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
-	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/httplock"
 	"github.com/latchkit/latchkit/internal/admit"
-	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // replayRoute returns a route that replays under the client's Idempotency-Key.
@@ -280,43 +277,6 @@ func typeSniffedAtFlush(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// A lost lock is a failure, even if WithSuccess accepts the status that was never sent.
-func lostIsNoSuccess(t *testing.T, h HTTP, proto string) {
-	route := replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error { return core.ErrLost })
-	route.Options.Success = func(int) bool { return true }
-	service := h.start(t, proto, route)
-	for range 2 {
-		if got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil); !h.NoHandlerErrors && got.status != http.StatusServiceUnavailable {
-			t.Errorf("%+v, want 503", got)
-		}
-	}
-}
-
-// A handler that stops when its client leaves, and writes nothing, has failed.
-func silentAfterDisconnect(t *testing.T, h HTTP, proto string) {
-	running := make(chan struct{}, 1)
-	options := HTTPOptions{Success: func(status int) bool { return status == http.StatusOK }, Options: Options{Locker: locktest.New(t),
-		Cooldown: time.Minute, Acquire: []core.Option{core.WithWait(2 * waitTimeout)}}}
-	service := h.start(t, proto, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: options,
-		Handler: func(w http.ResponseWriter, r *http.Request) error {
-			if !r.URL.Query().Has("slow") {
-				return respond(w, nil)
-			}
-			running <- struct{}{}
-			<-r.Context().Done()
-			return r.Context().Err()
-		}})
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		wait(t, running)
-		cancel()
-	}()
-	service.do(ctx, http.MethodPost, "/o/42?slow", nil, nil)
-	if got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); got.status != http.StatusCreated {
-		t.Errorf("the client comes again: %+v", got)
-	}
-}
-
 type gzipWriter struct {
 	http.ResponseWriter
 	zipped *gzip.Writer
@@ -326,63 +286,6 @@ type gzipWriter struct {
 func (c gzipWriter) Write(b []byte) (int, error) {
 	n, err := c.zipped.Write(b)
 	return n + 1, err
-}
-
-// WithSuccess applies to replay as it does to cooldowns.
-func replaySuccess(t *testing.T, h HTTP, proto string) {
-	var runs atomic.Int32
-	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
-		if r.URL.Query().Has("declined") {
-			w.WriteHeader(http.StatusPaymentRequired)
-		}
-		_, err := fmt.Fprintf(w, "run %d", runs.Add(1))
-		return err
-	})
-	route.Options.Success = func(status int) bool { return status == http.StatusPaymentRequired }
-	service := h.start(t, proto, route)
-	post := func(target, key string) string {
-		got := service.do(t.Context(), http.MethodPost, target, withKey(key), nil)
-		return fmt.Sprint(got.status, " ", got.body)
-	}
-	for _, want := range []string{"200 run 1", "200 run 2"} {
-		if got := post("/o/1", "a"); got != want {
-			t.Errorf("200 counts as a failure here: %s, want %s", got, want)
-		}
-	}
-	for range 2 {
-		if got := post("/o/1?declined", "b"); got != "402 run 3" {
-			t.Errorf("402 counts as a success here: %s", got)
-		}
-	}
-}
-
-// A submission whose order is busy has not been processed, even if WithSuccess accepts 409.
-func innerRefusal(t *testing.T, h HTTP, proto string) {
-	locks := locktest.New(t)
-	inner := Route{Method: http.MethodPost, Path: "/o/:id", Key: named("order", byParam("id")), Options: HTTPOptions{Options: Options{Locker: locks}},
-		Handler: func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) }}
-	within := h.Mount(t, inner)
-	outer := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
-		within.ServeHTTP(struct{ http.ResponseWriter }{w}, r) // as many middlewares wrap it
-		return nil
-	})
-	outer.Options.Success = func(status int) bool { return status < http.StatusInternalServerError }
-	services := map[string]*service{"a service within another": h.start(t, proto, outer)}
-	if slices.Contains(h.Levels, AtRouter) {
-		outer.Level, outer.Path = AtRouter, "/other"
-		services["two middlewares"] = h.start(t, proto, outer, inner)
-	}
-	for name, service := range services {
-		post := func() int { return service.do(t.Context(), http.MethodPost, "/o/42", withKey(name), nil).status }
-		holder := hold(t, locks, "order:42")
-		if status := post(); status != http.StatusConflict {
-			t.Errorf("%s: %d while the order is busy", name, status)
-		}
-		release(t, holder)
-		if status := post(); status != http.StatusCreated {
-			t.Errorf("%s: %d when the order is free", name, status)
-		}
-	}
 }
 
 // A stored result that is not an HTTP response is never sent.
@@ -403,75 +306,117 @@ func foreignResult(t *testing.T, h HTTP, proto string) {
 	}
 }
 
-// A detached handler learns of a disconnect neither from its context nor from its writes.
-func detachedHandler(t *testing.T, h HTTP, proto string) {
-	for name, options := range map[string]HTTPOptions{
-		"detached": {Detached: true},
-		"replay":   {Options: Options{Replay: keep, MaxReplay: 1 << 20}},
+// An encoded body, such as an upstream server's, is replayed only to clients that can decode it.
+func encodedForAnotherClient(t *testing.T, h HTTP, proto string) {
+	var runs atomic.Int32
+	service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, _ *http.Request) error {
+		runs.Add(1)
+		w.Header().Set("Content-Encoding", "gzip")
+		zipped := gzip.NewWriter(w)
+		_, _ = io.WriteString(zipped, "hello")
+		return zipped.Close()
+	}))
+	service.client.Transport.(*http.Transport).DisableCompression = true
+	post := func(key, acceptEncoding string) reply {
+		header := withKey(key)
+		if acceptEncoding != "" {
+			header.Set("Accept-Encoding", acceptEncoding)
+		}
+		return service.do(t.Context(), http.MethodPost, "/o/1", header, nil)
+	}
+
+	first := post("asked", "gzip")
+	for acceptEncoding, isReplayed := range map[string]bool{
+		"gzip": true, "br, GZIP;q=0.5": true, "*": true,
+		"identity": false, "br": false, "gzip;q=0, *": false, "*; q=0": false, "": false,
 	} {
-		t.Run(name, func(t *testing.T) {
-			running, ended := make(chan struct{}), make(chan error, 1)
-			options.Locker = locktest.New(t)
-			service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: options,
-				Handler: func(w http.ResponseWriter, r *http.Request) error {
-					_, _ = io.WriteString(w, strings.Repeat("x", 1000))
-					flusher := http.NewResponseController(w)
-					err := flusher.Flush()
-					close(running)
-					for end := time.Now().Add(200 * time.Millisecond); time.Now().Before(end) && err == nil; { // long enough for a server to see the client's end
-						_, err = io.WriteString(w, strings.Repeat("x", 1000))
-						if err == nil {
-							err = flusher.Flush()
-						}
-						time.Sleep(5 * time.Millisecond)
-					}
-					if err == nil {
-						err = r.Context().Err()
-					}
-					ended <- err
-					return err
-				}})
-			ctx, hangUp := context.WithCancel(t.Context())
-			gone := make(chan struct{})
-			go func() {
-				defer close(gone)
-				service.do(ctx, http.MethodPost, "/o/1", nil, nil)
-			}()
-			wait(t, running)
-			hangUp()
-			wait(t, gone)
-			if err := <-ended; err != nil {
-				t.Errorf("the handler heard of it: %v", err)
-			}
-			if name == "replay" {
-				testwait.Until(t, "the response", func() bool {
-					got := service.do(t.Context(), http.MethodPost, "/o/1", nil, nil)
-					return got.status == http.StatusOK && len(got.body) > 2000 && len(got.body)%1000 == 0
-				})
-			}
-		})
+		got := post("asked", acceptEncoding)
+		if isReplayed && got.body != first.body || !isReplayed && got.result().Reason != admit.Completed {
+			t.Errorf("Accept-Encoding %q: %+v, want replayed %v", acceptEncoding, got, isReplayed)
+		}
+	}
+
+	if first, again := post("unasked", ""), post("unasked", ""); again.body != first.body {
+		t.Errorf("a body that is always encoded: %+v", again)
+	}
+	if runs.Load() != 2 {
+		t.Errorf("%d runs for two submissions", runs.Load())
 	}
 }
 
-// The client would take an empty 200 for a success.
-func silentAfterLoss(t *testing.T, h HTTP, proto string) {
-	for _, options := range []Options{{}, {Cooldown: time.Minute}, {Replay: keep}} {
-		locks := locktest.New(t)
-		options.Locker = locks
-		service := h.start(t, proto, Route{Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: options},
-			Handler: func(_ http.ResponseWriter, r *http.Request) error {
-				for _, held := range locks.Leases() {
-					if err := locks.ForceRelease(t.Context(), held.Key); err != nil {
-						t.Error(err)
-					}
-				}
-				<-r.Context().Done()
-				return nil
-			}})
-		for range 2 {
-			if got := service.do(t.Context(), http.MethodPost, "/o/1", nil, nil); got.status != http.StatusServiceUnavailable || got.header.Get("Retry-After") != "1" {
-				t.Errorf("%+v, want 503", got)
-			}
+// A reverse proxy adds the upstream's values to those of outer middlewares.
+func addedHeaderValues(t *testing.T, h HTTP, proto string) {
+	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
+		w.Header().Add("X-Request-Id", "upstream")
+		w.Header().Add("X-Echoed-Id", r.Header.Get("Id"))
+		w.Header()["set-cookie"] = []string{"session=secret"}
+		w.Header().Del("Set-Cookie")
+		return respond(w, nil)
+	})
+	route.Method = http.MethodPost
+	mounted := h.Mount(t, route)
+	service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("X-Request-Id", r.Header.Get("Id"))
+		w.Header().Set("X-Echoed-Id", r.Header.Get("Id"))
+		w.Header().Set("Set-Cookie", "visitor="+r.Header.Get("Id"))
+		mounted.ServeHTTP(w, r)
+	}))
+
+	service.do(t.Context(), http.MethodPost, "/o/1", withKey("k", "Id", "1"), nil)
+	got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k", "Id", "2"), nil)
+	for name, want := range map[string][]string{
+		"Idempotency-Replayed": {"true"}, "X-Request-Id": {"2", "upstream"}, "X-Echoed-Id": {"2"}, "Set-Cookie": {"visitor=2"},
+	} {
+		if !slices.Equal(got.header[name], want) {
+			t.Errorf("%s: %q, want %q", name, got.header[name], want)
+		}
+	}
+}
+
+// The database may know a key that Redis has forgotten. Its mismatch is not the response to that key.
+func mismatchIsNeverStored(t *testing.T, h HTTP, proto string) {
+	var runs atomic.Int32
+	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
+		runs.Add(1)
+		err := fmt.Errorf("pay: %w", admit.ErrMismatch)
+		if h.NoHandlerErrors || r.URL.Query().Has("written") {
+			httplock.RefusalOf(r.Context(), err).Write(w)
+			return nil
+		}
+		return err
+	})
+	route.Options.Success = func(int) bool { return true }
+	service := h.start(t, proto, route)
+
+	for i, target := range []string{"/o/1", "/o/1", "/o/1?written", "/o/1?written"} {
+		got := service.do(t.Context(), http.MethodPost, target, withKey("k"), nil)
+		if got.status != http.StatusUnprocessableEntity || got.result().Reason != admit.Mismatch || int(runs.Load()) != i+1 {
+			t.Errorf("%s: %+v after %d runs, want a mismatch from run %d", target, got, runs.Load(), i+1)
+		}
+	}
+}
+
+func handlerSeesSubmission(t *testing.T, h HTTP, proto string) {
+	service := h.start(t, proto, replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
+		s := admit.SubmissionOf(r.Context())
+		_, err := fmt.Fprint(w, s.Key, " ", len(s.Fingerprint), " ", s.Keep)
+		return err
+	}))
+
+	got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil)
+	if want := "Idempotency-Key:k 32 1h0m0s"; got.body != want {
+		t.Errorf("%+v, want %q", got, want)
+	}
+}
+
+// RunReplayHeader checks WithReplayHeader.
+func (a Idempotency[K, O, M]) RunReplayHeader(t *testing.T) {
+	discardLogs(t)
+	service := a.start(t, countRuns(), a.Idempotency(a.user(), keep, a.on(locktest.New(t), a.WithReplayHeader("x-cache-hit"))...))
+	for _, want := range []string{"", "true"} {
+		got := service.do(t.Context(), http.MethodPost, "/o/1", fromAda, nil)
+		if got.body != "run 1" || got.header.Get("X-Cache-Hit") != want || got.header.Get("Idempotency-Replayed") != "" {
+			t.Errorf("%+v, want X-Cache-Hit: %s", got, want)
 		}
 	}
 }

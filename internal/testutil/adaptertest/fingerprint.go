@@ -1,11 +1,9 @@
 package adaptertest
 
 import (
-	"bufio"
 	"cmp"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -15,38 +13,6 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 )
-
-// stalledBody sends half a body and expects 408, whether or not the key needs the body.
-func stalledBody(t *testing.T, h HTTP) {
-	for _, key := range []Key{from("json", "order"), byParam("id")} {
-		if h.Buffered && key.From == "param" {
-			continue // a streamed body is left to the handler
-		}
-		server := httptest.NewUnstartedServer(h.Mount(t, Route{
-			Method: http.MethodPost, Path: "/o/:id", Key: key, Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}},
-			Handler: func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) },
-		}))
-		server.Config.ReadHeaderTimeout, server.Config.ReadTimeout = time.Minute, 50*time.Millisecond
-		server.Start()
-		t.Cleanup(server.Close)
-
-		conn, err := net.Dial("tcp", server.Listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = conn.Close() })
-		_, _ = io.WriteString(conn, "POST /o/1 HTTP/1.1\r\nHost: shop\r\nContent-Length: 12\r\n\r\n{\"order\"")
-
-		response, err := http.ReadResponse(bufio.NewReader(conn), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = response.Body.Close()
-		if response.StatusCode != http.StatusRequestTimeout {
-			t.Errorf("key from %s: status %d, want 408", key.From, response.StatusCode)
-		}
-	}
-}
 
 // FingerprintOptions are an adapter's options for RunFingerprints.
 type FingerprintOptions[K, O any] struct {
