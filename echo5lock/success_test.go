@@ -11,9 +11,11 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestSuccess(t *testing.T) { adaptertest.RunSuccess(t, "echo5", mountChain) }
+func TestSuccess(t *testing.T) { adaptertest.SuccessCases.RunHTTP(t, adapter) }
 
-func TestKeylessContext(t *testing.T) { adaptertest.RunKeylessContext(t, mountChain) }
+func TestSuccess_Marks(t *testing.T) { api.RunMarks(t) }
+
+func TestSuccess_Rule(t *testing.T) { adaptertest.RunSuccess(t, "echo5", mountChain) }
 
 func keyOf(link adaptertest.Link) echo5lock.KeyFunc {
 	if link.IsKeyless {

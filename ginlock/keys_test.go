@@ -1,53 +1,102 @@
 package ginlock_test
 
 import (
+	"context"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/gin-gonic/gin"
+	"github.com/gin-gonic/gin/binding"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestKeys(t *testing.T) { adaptertest.RunKeys(t, onEngine(func(*gin.Engine) {})) }
+func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter) }
 
-func TestFingerprints(t *testing.T) {
-	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[ginlock.KeyFunc, ginlock.Option]{
-		Keys: keys, Options: options, With: ginlock.WithFingerprint, Without: ginlock.WithoutFingerprint,
-		Mount: func(key ginlock.KeyFunc, opts []ginlock.Option, handler http.HandlerFunc) http.Handler {
-			engine := gin.New()
-			engine.POST("/o/:id", ginlock.By(key, opts...), gin.WrapF(handler))
-			return engine
-		},
-	})
+func TestKeys_Optional(t *testing.T) { api.RunOptional(t) }
+
+func TestKeys_OptionalKeepsContext(t *testing.T) { adaptertest.RunKeylessContext(t, mountChain) }
+
+func TestKeys_Requests(t *testing.T) { adaptertest.RunKeys(t, adapter) }
+
+// The engine's ways to find parameters: a resource has one key in all of them.
+func TestKeys_Paths(t *testing.T) {
+	for name, set := range engines {
+		t.Run(name, func(t *testing.T) { adaptertest.RunPaths(t, onEngine(set)) })
+	}
 }
 
-// Two amounts under one key must never get the same response, whoever has read the body.
-func TestFingerprint_BodyReadElsewhere(t *testing.T) {
-	bind := func(c *gin.Context) { _ = c.ShouldBindBodyWithJSON(new(struct{})) }
-	constant := func(*gin.Context) (string, error) { return "k", nil }
-	for name, c := range map[string]struct {
-		outer gin.HandlerFunc
-		key   ginlock.KeyFunc
-		want  [2]int
-	}{
-		"cached by a middleware":     {bind, constant, [2]int{200, 422}},
-		"cached by the key function": {func(*gin.Context) {}, func(c *gin.Context) (string, error) { bind(c); return "k", nil }, [2]int{200, 422}},
-		"consumed by a middleware":   {func(c *gin.Context) { _, _ = c.GetRawData() }, constant, [2]int{500, 500}},
-	} {
-		engine := gin.New()
-		engine.POST("/", c.outer, ginlock.By(c.key, ginlock.WithLocker(locktest.New(t)), ginlock.WithReplay(time.Hour)), func(*gin.Context) {})
+func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, onEngine(engines["UseRawPath"])) }
 
-		for i, body := range []string{`{"amount":5}`, `{"amount":5000}`} {
-			w := httptest.NewRecorder()
-			engine.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body)))
-			if w.Code != c.want[i] {
-				t.Errorf("%s, %s: status %d, want %d", name, body, w.Code, c.want[i])
+func FuzzPathUndecoded(f *testing.F) {
+	adaptertest.FuzzPath(f, onEngine(engines["escaped, undecoded"]))
+}
+
+func TestKeys_BodyBytesKey(t *testing.T) {
+	type order struct{ ID, Note string }
+	body := `{"id":"7","note":"x"}`
+	for _, boundBefore := range []bool{false, true} {
+		engine := gin.New()
+		if boundBefore {
+			engine.Use(func(c *gin.Context) {
+				if err := c.ShouldBindBodyWith(&order{}, binding.JSON); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		engine.POST("/o", ginlock.By(ginlock.JSON("id"), ginlock.WithLocker(locktest.New(t))), func(c *gin.Context) {
+			lease, _ := ginlock.Lease(c)
+			var first, second order
+			if err := c.ShouldBindBodyWith(&first, binding.JSON); err != nil || first.Note != "x" {
+				t.Errorf("ShouldBindBodyWith: %+v, %v", first, err)
+			}
+			err := c.ShouldBindJSON(&second) // gin reads a body once, if nobody gives it back
+			if (err == nil) != boundBefore || boundBefore && second != first || lease.Key() != "id:7" {
+				t.Errorf("ShouldBindJSON: %+v, %v; key %q", second, err, lease.Key())
+			}
+		})
+		if w := adaptertest.Post(engine, "/o", body); w.Code != http.StatusOK {
+			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	}
+}
+
+func TestKeys_ParamRoutePatterns(t *testing.T) {
+	for _, q := range []struct{ route, name, target, want string }{
+		{"/files/*path", "path", "/files/a/b%2525%62", "path:/a/b%25b"},
+		{"/files/*path", "path", "/files/a%2Bb/c%20d%62", "path:/a+b/c db"},
+		{`/v1\:x/:a`, "a", "/v1:x/a%20b%62", "a:a bb"},
+		{"/u/user_:name/x", "name", "/u/user_a%2Bb%20/x", "name:a+b "},
+		{"/v1/:a/:b", "b", "/v1/x%25/y%25z", "b:y%z"},
+		{"/v1/:a/:b", "a", "/v1/x%2520%20/y", "a:x%20 "},
+	} {
+		for _, set := range []func(*gin.Engine){
+			func(*gin.Engine) {},
+			func(e *gin.Engine) { e.UseRawPath = true },
+			func(e *gin.Engine) { e.UseRawPath, e.UnescapePathValues = true, false },
+			useEscapedPath,
+			func(e *gin.Engine) { useEscapedPath(e); e.UnescapePathValues, e.RemoveExtraSlash = false, true },
+		} {
+			key := ""
+			engine := gin.New()
+			if strings.Contains(q.route, `\:`) && !escapedPath(engine).IsValid() {
+				continue // before 1.12, gin understands it in Run only
+			}
+			set(engine)
+			engine.POST(q.route, ginlock.ByParam(q.name, ginlock.WithLocker(core.LockerFunc(
+				func(_ context.Context, k string, _ ...core.Option) (*core.Lease, error) { key = k; return nil, nil }))), func(*gin.Context) {})
+			if adaptertest.Post(engine, q.target, ""); key != q.want {
+				t.Errorf("%s on %s: %q, want %q", q.target, q.route, key, q.want)
+			}
+			if !engine.RemoveExtraSlash {
+				continue
+			}
+			if adaptertest.Post(engine, strings.Replace(q.target, "/", "//", 1), ""); key != q.want {
+				t.Errorf("//%s on %s: %q, want %q", q.target, q.route, key, q.want)
 			}
 		}
 	}

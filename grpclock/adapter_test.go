@@ -19,13 +19,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The suite that all adapters share, for unary calls and for both ways of locking a stream.
-func TestAdapterSuite(t *testing.T) {
-	for name, adapter := range suiteAdapters {
-		t.Run(name, func(t *testing.T) { adaptertest.Run(t, adapter) })
-	}
-}
-
 var suiteAdapters = map[string]adaptertest.Adapter{
 	"unary": {Serve: func(t *testing.T, s adaptertest.Service) adaptertest.Call {
 		shop := startSuiteShop(t, s, grpclock.Named("order", byOrder))
@@ -156,4 +149,19 @@ func toResult(err error) (a adaptertest.Result) {
 	}
 	a.Failed = a.Reason == 0
 	return a
+}
+
+func forEachContract(t *testing.T, run func(adaptertest.Contract, *testing.T)) {
+	for name, adapter := range suiteAdapters {
+		t.Run(name, func(t *testing.T) {
+			run(adaptertest.Contract{Adapter: adapter, MarkFailed: grpclock.MarkFailed, MarkDone: grpclock.MarkDone}, t)
+		})
+	}
+}
+
+// Importing the adapter links no other framework.
+func TestLinks(t *testing.T) {
+	adaptertest.WantNoLinks(t, adaptertest.Gin, adaptertest.Echo, adaptertest.Chi, adaptertest.OpenTelemetry,
+		adaptertest.Breaker, adaptertest.Miniredis, "testing", "github.com/grpc-ecosystem/go-grpc-middleware",
+		"github.com/latchkit/latchkit/httplock", "github.com/latchkit/latchkit/internal/admit/web")
 }

@@ -2,7 +2,6 @@ package grpclock_test
 
 import (
 	"context"
-	"strconv"
 	"testing"
 	"time"
 
@@ -97,30 +96,6 @@ func TestChain_WaitForInnerLockEnds(t *testing.T) {
 	}
 }
 
-// A submission whose order is busy has not run, whatever WithSuccess says, so its retry must run.
-func TestChain_InnerRejectionIsNotSuccess(t *testing.T) {
-	locks := locktest.New(t)
-	always := grpclock.WithSuccess(func(context.Context, any, error) bool { return true })
-	s := startServer(t, handlers{stream: receive}, lockTenantThenOrder([]grpclock.Option{grpclock.WithLocker(locks), grpclock.WithReplay(time.Hour), always},
-		[]grpclock.Option{grpclock.WithLocker(locks)}))
-	for kind, call := range map[string]func() error{
-		"unary":  func() error { return s.call(withMetadata("tenant", "1"), methodPay, order("42")) },
-		"stream": func() error { return waitForEnd(s.openStream(withMetadata("tenant", "2"), methodFollow, order("42"))) },
-	} {
-		t.Run(kind, func(t *testing.T) {
-			holder, err := locks.Acquire(t.Context(), "order.id:42")
-			if err != nil {
-				t.Fatal(err)
-			}
-			wantStatus(t, call(), codes.Aborted, grpclock.ReasonBusy)
-			if err := holder.Release(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			wantStatus(t, call(), codes.OK, "")
-		})
-	}
-}
-
 func TestChain_SameKeyIsReentrant(t *testing.T) {
 	lock := grpclock.WithLocker(locktest.New(t))
 	s := startServer(t, handlers{stream: receive}, []grpc.ServerOption{
@@ -190,59 +165,4 @@ func TestBuiltinServices_IgnoreKey(t *testing.T) {
 	if held := locks.Leases(); len(held) > 0 {
 		t.Errorf("%q is locked", held[0].Key)
 	}
-}
-
-// A client's service config retries after the pushback instead of its own, much longer backoff.
-func TestPushback_DelaysClientRetries(t *testing.T) {
-	const pushback = 60 * time.Millisecond
-	config := `{"methodConfig":[{"name":[{}],"retryPolicy":{"maxAttempts":4,"initialBackoff":"100s",` +
-		`"maxBackoff":"100s","backoffMultiplier":1,"retryableStatusCodes":["ABORTED"]}}]}`
-	locks := locktest.New(t)
-	tries := make(chan time.Time, 9)
-	var lease *core.Lease
-	locker := core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
-		tries <- time.Now()
-		if len(tries) == 3 { // after two rejections
-			_ = lease.Release(ctx)
-		}
-		return locks.Acquire(ctx, key, opts...)
-	})
-	opts := []grpclock.Option{grpclock.WithLocker(locker), grpclock.WithRetryAfter(pushback)}
-	s := startServer(t, handlers{stream: receive}, []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(grpclock.UnaryServerInterceptor(byOrder, opts...)),
-		grpc.ChainStreamInterceptor(grpclock.StreamServerInterceptor(byOrder, opts...)),
-	}, grpc.WithDefaultServiceConfig(config))
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-	defer cancel()
-	for name, call := range map[string]func() error{
-		"unary":  func() error { return s.call(ctx, methodPay, order("42")) },
-		"stream": func() error { return waitForEnd(s.openFollow(ctx, order("42"))) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			var err error
-			if lease, err = locks.Acquire(ctx, "order.id:42"); err != nil {
-				t.Fatal(err)
-			}
-			if err := call(); err != nil {
-				t.Fatal(err)
-			}
-			before := <-tries
-			for len(tries) > 0 {
-				next := <-tries
-				if waited := next.Sub(before); waited < pushback {
-					t.Errorf("the client retried after %v", waited)
-				}
-				before = next
-			}
-			wantFree(t, locks, "order.id:42")
-		})
-	}
-}
-
-func TestNamed_SharesLockWithCoreAPI(t *testing.T) {
-	locks := locktest.New(t)
-	key := grpclock.Named("order", grpclock.Field("order.number"))
-	s := startShop(t, handlers{}, key, grpclock.WithLocker(locks))
-	holdKey(t, locks, "order:"+strconv.Itoa(42))
-	wantStatus(t, s.call(context.Background(), methodPay, `{"order":{"number":"42"}}`), codes.Aborted, grpclock.ReasonBusy)
 }

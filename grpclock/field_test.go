@@ -17,7 +17,7 @@ import (
 )
 
 // The syntaxes differ only in whether a zero value counts as set.
-func TestField(t *testing.T) {
+func TestKeys_Field(t *testing.T) {
 	for _, c := range []struct {
 		path, json, key string
 		proto2          string // when it is not key
@@ -64,7 +64,7 @@ func TestField(t *testing.T) {
 	}
 }
 
-func TestField_GeneratedMessages(t *testing.T) {
+func TestKeys_FieldGeneratedMessages(t *testing.T) {
 	for want, c := range map[string]struct {
 		path string
 		req  any
@@ -92,7 +92,7 @@ func (l *legacy) Reset()         { *l = legacy{} }
 func (l *legacy) String() string { return "" }
 func (*legacy) ProtoMessage()    {}
 
-func TestField_LegacyMessages(t *testing.T) {
+func TestKeys_FieldLegacyMessages(t *testing.T) {
 	if got, err := grpclock.Field("id")(context.Background(), &legacy{ID: proto.String("42")}); got != "id:42" {
 		t.Errorf("got %q, %v", got, err)
 	}
@@ -102,7 +102,7 @@ func TestField_LegacyMessages(t *testing.T) {
 }
 
 // A server-wide interceptor also sees methods without the field. The error says what to do.
-func TestField_OtherRequestType(t *testing.T) {
+func TestKeys_FieldOtherRequestType(t *testing.T) {
 	_, err := grpclock.Field("order.id")(context.Background(), &grpc_testing.Empty{})
 	if err == nil || !strings.Contains(err.Error(), "WithMethods") {
 		t.Errorf("got %v", err)
@@ -110,7 +110,7 @@ func TestField_OtherRequestType(t *testing.T) {
 }
 
 // A wrong path is a programming error and must not look like the client's.
-func TestField_InvalidPath(t *testing.T) {
+func TestKeys_FieldInvalidPath(t *testing.T) {
 	for _, path := range []string{"id", "order.Id", "order.id.x", "order", "orders", "orders.id", "tags", "order.weight", "tags.x"} {
 		_, err := grpclock.Field(path)(context.Background(), payRequest(t, shopProto, `{"order":{"id":"42"},"tags":["a"]}`))
 		if err == nil || errors.Is(err, core.ErrInvalidKey) || !strings.Contains(err.Error(), "shop.PayRequest") {

@@ -13,7 +13,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/dynamicpb"
 	"google.golang.org/protobuf/types/known/emptypb"
@@ -173,53 +172,6 @@ func TestStream_CustomKeyFuncGetsMessage(t *testing.T) {
 	wantStatus(t, waitForEnd(s.openFollow(context.Background(), `{}`)), codes.Aborted, grpclock.ReasonBusy)
 }
 
-func TestStream_HandlerCannotHideRejection(t *testing.T) {
-	for name, handler := range map[string]func(ss grpc.ServerStream) error{
-		"swallows it": func(ss grpc.ServerStream) error { _ = receive(ss); return nil },
-		"fails in its own way": func(ss grpc.ServerStream) error {
-			_ = receive(ss)
-			return errors.New("custom")
-		},
-		"waits for the end of its context": func(ss grpc.ServerStream) error {
-			go func() { _ = receive(ss) }()
-			<-ss.Context().Done()
-			return nil
-		},
-		"receives again": func(ss grpc.ServerStream) error {
-			_ = receive(ss)
-			if err := receive(ss); !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("the next message comes with %v", err)
-			}
-			return nil
-		},
-		"responds": func(ss grpc.ServerStream) error {
-			_ = receive(ss)
-			if err := ss.SendHeader(metadata.Pairs("a", "b")); !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("the header was sent: %v", err)
-			}
-			if err := ss.SendMsg(&emptypb.Empty{}); !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("a message was sent: %v", err)
-			}
-			return nil
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			locks := locktest.New(t)
-			holdKey(t, locks, "order.id:42")
-			s := startShop(t, handlers{stream: handler}, byOrder, grpclock.WithLocker(locks))
-			cs := s.openFollow(context.Background(), order("42"))
-			if err := cs.RecvMsg(&emptypb.Empty{}); err == nil {
-				t.Fatal("the client got a response")
-			} else {
-				wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
-			}
-			if push := cs.Trailer().Get("grpc-retry-pushback-ms"); len(push) != 1 || push[0] != "1000" {
-				t.Errorf("pushback is %v", push)
-			}
-		})
-	}
-}
-
 func TestStream_WithoutKey(t *testing.T) {
 	got := make(chan error, 1)
 	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
@@ -248,46 +200,6 @@ func TestStream_HandlerThatNeverReceives(t *testing.T) {
 	if err := waitForEnd(s.openFollow(context.Background(), order("42"))); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func TestStream_Cooldown(t *testing.T) {
-	locks := locktest.New(t)
-	var handlerErr error
-	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error { return errors.Join(receive(ss), handlerErr) }},
-		byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-	handlerErr = errors.New("no")
-	for range 2 {
-		wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.Unknown, "")
-	}
-	handlerErr = nil
-	if err := waitForEnd(s.openFollow(context.Background(), order("42"))); err != nil {
-		t.Fatal(err)
-	}
-	wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.AlreadyExists, grpclock.ReasonCompleted)
-	if err := s.call(context.Background(), methodPay, order("42")); err != nil {
-		t.Errorf("another method: %v", err)
-	}
-}
-
-// Every context that the handler took from the stream ends with the lease.
-func TestStream_LeaseLost(t *testing.T) {
-	locks := locktest.New(t)
-	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
-		early := ss.Context()
-		if err := receive(ss); err != nil {
-			return err
-		}
-		_ = locks.ForceRelease(t.Context(), "order.id:42")
-		for _, ctx := range []context.Context{ss.Context(), early} {
-			<-ctx.Done()
-			if !errors.Is(context.Cause(ctx), core.ErrLost) {
-				t.Errorf("the cause is %v", context.Cause(ctx))
-			}
-		}
-		return early.Err()
-	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
-	wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.Aborted, grpclock.ReasonLeaseLost)
-	wantFree(t, locks, "order.id:42")
 }
 
 // channelStream is a stream without a network. Its client sends by writing to messages.
@@ -343,35 +255,6 @@ func TestStream_IdleClient(t *testing.T) {
 			t.Error("the handler got the second message")
 		}
 	})
-}
-
-// A lost lease is a failure even after a send, however the handler reports it.
-func TestStream_LeaseLostAfterSend(t *testing.T) {
-	t.Parallel()
-	locks := locktest.New(t)
-	lost := make(chan struct{})
-	var reportedSuccess atomic.Bool
-	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
-		if err := errors.Join(receive(ss), ss.SendMsg(&emptypb.Empty{})); err != nil {
-			return err
-		}
-		_ = locks.ForceRelease(t.Context(), "order.id:42")
-		<-ss.Context().Done()
-		close(lost)
-		return status.Errorf(codes.Internal, "receive: %v", receive(ss))
-	}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour),
-		grpclock.WithSuccess(func(_ context.Context, _ any, err error) bool {
-			reportedSuccess.Store(err == nil)
-			return err == nil
-		}))
-
-	cs := s.openFollow(t.Context(), order("42"), order("42"))
-	await(t, lost, "the loss")
-	wantStatus(t, waitForEnd(cs), codes.Internal, "")
-	if reportedSuccess.Load() {
-		t.Error("WithSuccess received no error")
-	}
-	wantFree(t, locks, methodFollow+" order.id:42")
 }
 
 // Old versions of grpc-go also serve a method name without its leading slash.

@@ -11,7 +11,11 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestSuccess(t *testing.T) { adaptertest.RunSuccess(t, "net/http", mountChain) }
+func TestSuccess(t *testing.T) { adaptertest.SuccessCases.RunHTTP(t, adapter) }
+
+func TestSuccess_Marks(t *testing.T) { api.RunMarks(t) }
+
+func TestSuccess_Rule(t *testing.T) { adaptertest.RunSuccess(t, "net/http", mountChain) }
 
 func keyOf(link adaptertest.Link) httplock.KeyFunc {
 	if link.IsKeyless {

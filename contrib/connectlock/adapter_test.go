@@ -15,13 +15,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The suite that all adapters share. Each way of locking a call uses another protocol.
-func TestAdapterSuite(t *testing.T) {
-	for name, adapter := range suiteAdapters {
-		t.Run(name, func(t *testing.T) { adaptertest.Run(t, adapter) })
-	}
-}
-
 var suiteAdapters = map[string]adaptertest.Adapter{
 	"unary": {Serve: func(t *testing.T, service adaptertest.Service) adaptertest.Call {
 		s := startSuiteShop(t, service, byOrder)
@@ -126,4 +119,12 @@ var reasons = map[string]admit.Reason{
 func toResult(err error) adaptertest.Result {
 	reason, retryAfter := rejectionDetails(err)
 	return adaptertest.Result{Reason: reasons[reason], RetryAfter: retryAfter, Failed: err != nil && reason == ""}
+}
+
+func forEachContract(t *testing.T, run func(adaptertest.Contract, *testing.T)) {
+	for name, adapter := range suiteAdapters {
+		t.Run(name, func(t *testing.T) {
+			run(adaptertest.Contract{Adapter: adapter, MarkFailed: connectlock.MarkFailed, MarkDone: connectlock.MarkDone}, t)
+		})
+	}
 }

@@ -2,12 +2,7 @@ package connectlock_test
 
 import (
 	"context"
-	"io"
-	"net/http"
-	"net/http/httptest"
-	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"connectrpc.com/connect"
@@ -55,41 +50,4 @@ func TestWithDetached_Deadlines(t *testing.T) {
 			}
 		})
 	}
-}
-
-// slowBody is a request body that arrives after a delay.
-type slowBody struct {
-	io.Reader
-	delay time.Duration
-}
-
-func (b *slowBody) Read(p []byte) (int, error) {
-	time.Sleep(b.delay)
-	b.delay = 0
-	return b.Reader.Read(p)
-}
-
-// The client's timeout must not end the handler, however much of it the upload has used.
-func TestWithReplay_SlowUploadRunsOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		charges := 0
-		handler := connect.NewUnaryHandler(methodPay, func(ctx context.Context, _ *request) (*response, error) {
-			charges++
-			time.Sleep(2 * time.Second)
-			return newResponse("paid"), ctx.Err()
-		}, connect.WithInterceptors(newReplayingLock(t)))
-
-		var recorder *httptest.ResponseRecorder
-		for _, delay := range []time.Duration{9 * time.Second, 0} {
-			r := httptest.NewRequest(http.MethodPost, methodPay, &slowBody{strings.NewReader(`"42"`), delay})
-			r.Header.Set("Content-Type", "application/json")
-			r.Header.Set("Connect-Timeout-Ms", "10000")
-			recorder = httptest.NewRecorder()
-			handler.ServeHTTP(recorder, r)
-		}
-
-		if body := recorder.Body.String(); charges != 1 || body != `"paid"` {
-			t.Errorf("the retry got %s after %d charges", body, charges)
-		}
-	})
 }

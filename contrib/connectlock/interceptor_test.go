@@ -3,13 +3,11 @@ package connectlock_test
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"connectrpc.com/connect"
-	"google.golang.org/genproto/googleapis/rpc/errdetails"
 
 	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
@@ -17,91 +15,6 @@ import (
 )
 
 func succeed(context.Context, *request) (*response, error) { return newResponse("paid"), nil }
-
-// newReplayingLock returns an interceptor with replay. Retries wait, because on a loaded machine a
-// response may be sent before its stored copy is written.
-func newReplayingLock(t *testing.T, opts ...connectlock.Option) connect.Interceptor {
-	return connectlock.NewInterceptor(byOrder, append(opts, connectlock.WithLocker(locktest.New(t)),
-		connectlock.WithReplay(time.Hour), connectlock.WithAcquire(core.WithWait(20*time.Second)))...)
-}
-
-func TestWithReplay_AllProtocolsAndCodecs(t *testing.T) {
-	t.Parallel()
-	var runs atomic.Int32
-	s := startShop(t)
-	s.handleUnary(methodPay, func(context.Context, *request) (*response, error) {
-		runs.Add(1)
-		resp := newResponse("paid")
-		resp.Header()["Link"] = []string{"a", "b"}
-		resp.Header().Set("Set-Cookie", "session=1")
-		resp.Trailer().Set("Sum-Bin", connect.EncodeBinaryHeader([]byte{0, 255}))
-		return resp, nil
-	}, newReplayingLock(t))
-	if _, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42")); err != nil {
-		t.Fatal(err)
-	}
-
-	for name, protocol := range protocols {
-		for _, codec := range []connect.ClientOption{connect.WithClientOptions(), connect.WithProtoJSON()} {
-			resp, err := s.client(methodPay, protocol, codec).CallUnary(t.Context(), newRequest("42"))
-			if err != nil || resp.Msg.Value != "paid" || runs.Load() != 1 {
-				t.Fatalf("%s: %v, %v after %d runs", name, resp, err, runs.Load())
-			}
-
-			header := resp.Header()
-			if !slices.Equal(header["Link"], []string{"a", "b"}) || header.Get("Idempotency-Replayed") != "true" || header["Set-Cookie"] != nil {
-				t.Errorf("%s: header is %v", name, header)
-			}
-			if got := resp.Trailer().Get("Sum-Bin"); got != "AP8" {
-				t.Errorf("%s: trailer is %q", name, got)
-			}
-		}
-	}
-}
-
-func TestWithReplay_AcceptedError(t *testing.T) {
-	t.Parallel()
-	var runs atomic.Int32
-	s := startShop(t)
-	s.handleUnary(methodPay, func(context.Context, *request) (*response, error) {
-		runs.Add(1)
-		err := connect.NewError(connect.CodeFailedPrecondition, errors.New("declined"))
-		detail, _ := connect.NewErrorDetail(&errdetails.Help{})
-		err.AddDetail(detail)
-		err.Meta().Set("Decline-Code", "51")
-		return nil, err
-	}, newReplayingLock(t,
-		connectlock.WithSuccess(func(_ context.Context, resp any, err error) bool {
-			return resp == nil && connect.CodeOf(err) == connect.CodeFailedPrecondition
-		})))
-
-	for name, protocol := range protocols {
-		_, err := s.client(methodPay, protocol).CallUnary(t.Context(), newRequest("42"))
-		var got *connect.Error
-		if !errors.As(err, &got) || got.Error() != "failed_precondition: declined" || runs.Load() != 1 {
-			t.Fatalf("%s: %v after %d runs", name, err, runs.Load())
-		}
-		if len(got.Details()) != 1 || got.Details()[0].Type() != "google.rpc.Help" || got.Meta().Get("Decline-Code") != "51" {
-			t.Errorf("%s: details %v, metadata %v", name, got.Details(), got.Meta())
-		}
-	}
-}
-
-func TestWithReplay_InvalidBinaryHeaderIsCompleted(t *testing.T) {
-	t.Parallel()
-	s := startShop(t)
-	s.handleUnary(methodPay, func(context.Context, *request) (*response, error) {
-		resp := newResponse("paid")
-		resp.Header().Set("Sum-Bin", "not base64!")
-		return resp, nil
-	}, newReplayingLock(t))
-
-	if _, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42")); err != nil {
-		t.Fatal(err)
-	}
-	_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))
-	wantRejection(t, err, connect.CodeAlreadyExists, connectlock.ReasonCompleted)
-}
 
 // A stream handler gets its context before the first message is received.
 func TestStream_ContextFollowsLease(t *testing.T) {
@@ -170,33 +83,6 @@ func TestStream_HandlerIgnoresErr(t *testing.T) {
 				}
 			})
 		}
-	}
-}
-
-func TestRejection_HidesCauseFromClient(t *testing.T) {
-	t.Parallel()
-	busy := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
-		return nil, &core.NotAcquiredError{Key: "secret-key"}
-	})
-	outer := connect.UnaryInterceptorFunc(func(next connect.UnaryFunc) connect.UnaryFunc {
-		return func(ctx context.Context, req connect.AnyRequest) (connect.AnyResponse, error) {
-			resp, err := next(ctx, req)
-			if !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("an outer interceptor got %v", err)
-			}
-			return resp, err
-		}
-	})
-	s := startShop(t)
-	s.handleUnary(methodPay, succeed, outer, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(busy)))
-
-	_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))
-	var got *connect.Error
-	if !errors.As(err, &got) || got.Message() != "another request for this resource is being handled" {
-		t.Fatalf("the client got %v", err)
-	}
-	if pushback := got.Meta().Get("Grpc-Retry-Pushback-Ms"); pushback != "1000" {
-		t.Errorf("pushback is %q", pushback)
 	}
 }
 

@@ -33,37 +33,6 @@ func adapter(config fiber.Config) adaptertest.HTTP {
 	}
 }
 
-func TestRequests(t *testing.T) { adaptertest.RunHTTP(t, adapter(fiber.Config{})) }
-
-func TestRequestsOnRedis(t *testing.T) { adaptertest.RunHTTPOnRedis(t, adapter(fiber.Config{})) }
-
-func TestPaths(t *testing.T) {
-	for name, config := range map[string]fiber.Config{
-		"default":      {},
-		"UnescapePath": {UnescapePath: true},
-		"strict":       {CaseSensitive: true, StrictRouting: true},
-	} {
-		t.Run(name, func(t *testing.T) { adaptertest.RunPaths(t, adapter(config)) })
-	}
-}
-
-func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, adapter(fiber.Config{})) }
-
-func TestKeys(t *testing.T) { adaptertest.RunKeys(t, adapter(fiber.Config{StreamRequestBody: true})) }
-
-func TestFingerprints(t *testing.T) {
-	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[fiberlock.KeyFunc, fiberlock.Option]{
-		Keys: keys, Options: options, With: fiberlock.WithFingerprint, Without: fiberlock.WithoutFingerprint,
-		Mount: func(key fiberlock.KeyFunc, opts []fiberlock.Option, handler http.HandlerFunc) http.Handler {
-			app := newApp(fiber.Config{})
-			app.Post("/o/:id", fiberlock.By(key, opts...), func(c fiber.Ctx) error {
-				return callHTTP(c, func(w http.ResponseWriter, r *http.Request) error { handler(w, r); return nil })
-			})
-			return asHTTP(app)
-		},
-	})
-}
-
 func TestLinks(t *testing.T) {
 	adaptertest.WantNoLinks(t, adaptertest.Gin, adaptertest.Echo, adaptertest.Protobuf, adaptertest.Chi, adaptertest.GRPC,
 		adaptertest.OpenTelemetry, adaptertest.Breaker, adaptertest.Miniredis, "testing")
@@ -92,6 +61,28 @@ var options = adaptertest.OptionSet[fiberlock.Option]{
 	},
 	Success: func(ok func(int) bool) fiberlock.Option {
 		return fiberlock.WithSuccess(func(c fiber.Ctx, _ error) bool { return ok(c.Response().StatusCode()) })
+	},
+}
+
+var api = adaptertest.Idempotency[fiberlock.KeyFunc, fiberlock.Option, fiber.Handler]{
+	Keys: keys, Options: options, By: fiberlock.By, Idempotency: fiberlock.Idempotency, Optional: fiberlock.Optional,
+	WithFailOpen: fiberlock.WithFailOpen, WithReplayHeader: fiberlock.WithReplayHeader, WithFingerprint: fiberlock.WithFingerprint,
+	Buffered: true,
+	Mount: func(middlewares []fiber.Handler, handle func(adaptertest.Handling) error) http.Handler {
+		app := newApp(fiber.Config{StreamRequestBody: true})
+		for _, middleware := range middlewares {
+			app.Use(middleware)
+		}
+		app.All("/o/:id", func(c fiber.Ctx) error {
+			return callHTTP(c, func(w http.ResponseWriter, r *http.Request) error {
+				return handle(adaptertest.Handling{
+					W: w, R: r,
+					MarkFailed: func() { fiberlock.MarkFailed(c) },
+					MarkDone:   func() { fiberlock.MarkDone(c) },
+				})
+			})
+		})
+		return asHTTP(app)
 	},
 }
 

@@ -1,0 +1,164 @@
+package fiberlock_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"runtime"
+	"strings"
+	"testing"
+
+	"github.com/gofiber/fiber/v3"
+	"github.com/valyala/fasthttp"
+
+	"github.com/latchkit/latchkit/contrib/fiberlock"
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+)
+
+func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter(fiber.Config{})) }
+
+func TestKeys_Requests(t *testing.T) {
+	adaptertest.RunKeys(t, adapter(fiber.Config{StreamRequestBody: true}))
+}
+
+func TestKeys_Optional(t *testing.T) { api.RunOptional(t) }
+
+func TestKeys_Paths(t *testing.T) {
+	for name, config := range map[string]fiber.Config{
+		"default":      {},
+		"UnescapePath": {UnescapePath: true},
+		"strict":       {CaseSensitive: true, StrictRouting: true},
+	} {
+		t.Run(name, func(t *testing.T) { adaptertest.RunPaths(t, adapter(config)) })
+	}
+}
+
+func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, adapter(fiber.Config{})) }
+
+func TestKeys_OptionalKeepsContext(t *testing.T) { adaptertest.RunKeylessContext(t, mountChain) }
+
+func TestKeys_FiberReadsMoreThanNetHTTP(t *testing.T) {
+	app, locker := fiber.New(), fiberlock.WithLocker(locktest.New(t))
+	app.All("/query", fiberlock.By(fiberlock.Query("order"), locker), showKey)
+	app.All("/form", fiberlock.By(fiberlock.Form("order"), locker), showKey)
+	app.All("/json", fiberlock.By(fiberlock.JSON("order.id"), locker), showKey)
+	app.All("/cookie", fiberlock.By(fiberlock.Cookie("order"), locker), showKey)
+	s := serve(t, app)
+
+	part := func(boundary, value string) string {
+		return "--" + boundary + "\r\nContent-Disposition: form-data; name=\"order\"\r\n\r\n" + value + "\r\n--" + boundary + "--\r\n"
+	}
+	const twoBoundaries = "multipart/form-data; boundary=a; boundary=b"
+	for _, c := range []struct {
+		method, target, contentType, body string
+		header                            []string
+		want                              int
+	}{
+		{target: "/query?order=7;&order=42", want: 400},
+		{target: "/query?order=7%&order=42", want: 400},
+		{target: "/query?order=42&order[]=7", want: 400},
+		{target: "/query?order=42&or[]der=7", want: 400},
+		{target: "/query?order=42&order[]=42&x=1;y", want: 200},
+		{method: "DELETE", target: "/query?order=42", contentType: formType, body: "order=7", want: 400},
+		{target: "/query?order=42", contentType: formType + "X", body: "order=7", want: 400},
+		{target: "/query?order=42", contentType: "text/a+xml", body: "<r><order>7</order></r>", want: 400},
+		{target: "/query?order=42", contentType: "application/vnd.msgpack", body: "\x81\xa5order\x07", want: 415},
+		{target: "/query?order=42", contentType: "application/cbor", body: "\xa1\x65order\x07", want: 415},
+		{target: "/query?order=42", contentType: "application/json", body: "text", header: []string{"Content-Encoding", "br"}, want: 415},
+		{target: "/query?order=42", contentType: twoBoundaries, body: part("a", "7") + part("b", "42"), want: 400},
+		{target: "/form", contentType: twoBoundaries, body: part("a", "42") + part("b", "7"), want: 200},
+		{target: "/form", contentType: formType, body: "order=42&order[]=7", want: 400},
+		{target: "/json?order[id]=7", contentType: "application/json", body: `{"order":{"id":42}}`, want: 400},
+		{target: "/cookie", header: []string{"Cookie", "order=42; Order=7"}, want: 400},
+	} {
+		got := s.do(cmp.Or(c.method, "POST"), c.target, strings.NewReader(c.body), append(c.header, "Content-Type", c.contentType)...)
+		if got.status != c.want || c.want == http.StatusOK && got.body != "order:42" {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+// fiber reuses the memory of c.Get for the next request on the connection.
+func TestKeys_ResultIsCopied(t *testing.T) {
+	keys := make(chan string, 2)
+	app := fiber.New()
+	app.Post("/", fiberlock.By(func(c fiber.Ctx) (string, error) { return c.Get("X-Order"), nil },
+		fiberlock.WithLocker(core.LockerFunc(func(_ context.Context, key string, _ ...core.Option) (*core.Lease, error) {
+			keys <- key
+			return nil, nil
+		}))), pay)
+	s := serve(t, app)
+
+	s.do("POST", "/", nil, "X-Order", "1111")
+	s.do("POST", "/", nil, "X-Order", "2222")
+	if first, second := <-keys, <-keys; first != "1111" || second != "2222" {
+		t.Errorf("the keys are now %q and %q", first, second)
+	}
+}
+
+func TestKeys_CalledByAHandler(t *testing.T) {
+	app := fiber.New()
+	app.Post("/:shop", func(c fiber.Ctx) error {
+		key, err := fiberlock.Join(fiberlock.Param("shop"), fiberlock.JSON("order"))(c)
+		return errors.Join(err, c.SendString(key))
+	})
+
+	if got := serve(t, app).do("POST", "/a", strings.NewReader(`{"order":42}`)); got.body != core.JoinKey("shop:a", "order:42") {
+		t.Errorf("%+v", got)
+	}
+}
+
+// fiber's Bind reads spellings that net/http does not, and none of them may skip the lock.
+func TestKeys_OptionalInOtherSpellings(t *testing.T) {
+	for name, test := range map[string]struct {
+		key           fiberlock.KeyFunc
+		query, cookie string
+	}{
+		"brackets":           {fiberlock.Query("order"), "order[]=1", ""},
+		"nested name":        {fiberlock.JSON("order.id"), "order[id]=1", ""},
+		"cookie in capitals": {fiberlock.Cookie("order"), "", "ORDER=1"},
+	} {
+		app := newApp(fiber.Config{})
+		app.Post("/", fiberlock.By(fiberlock.Optional(test.key), fiberlock.WithLocker(locktest.New(t))), func(fiber.Ctx) error { return nil })
+
+		w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/?"+test.query, nil)
+		r.Header.Set("Cookie", test.cookie)
+		if asHTTP(app).ServeHTTP(w, r); w.Code != http.StatusBadRequest {
+			t.Errorf("%s: got %d, want 400", name, w.Code)
+		}
+	}
+}
+
+func TestKeys_QueryAndFormThatRepeatsTheName(t *testing.T) {
+	var request fasthttp.RequestCtx
+	request.Request.Header.SetMethod(fiber.MethodPost)
+	request.Request.Header.SetContentType(formType)
+	request.Request.SetRequestURI("/?o=1")
+	body := strings.Repeat("o=1&", 100_000)
+	request.Request.SetBodyString(body)
+
+	app := fiber.New()
+	app.Post("/", func(c fiber.Ctx) error {
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		key, err := fiberlock.Query("o")(c)
+		runtime.ReadMemStats(&after)
+
+		if times := (after.TotalAlloc - before.TotalAlloc) / uint64(len(body)); times > 12 {
+			t.Errorf("allocated %d times the body", times)
+		}
+		if err != nil {
+			return err
+		}
+		return c.SendString(key)
+	})
+
+	app.Handler()(&request)
+	if got := string(request.Response.Body()); got != "o:1" {
+		t.Errorf("got %q, want the key o:1", got)
+	}
+}

@@ -1,0 +1,9 @@
+package echo5lock_test
+
+import (
+	"testing"
+
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+)
+
+func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunHTTP(t, adapter) }

@@ -1,0 +1,49 @@
+package echo5lock_test
+
+import (
+	"errors"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/labstack/echo/v5"
+
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/echo5lock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+)
+
+func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunHTTP(t, adapter) }
+
+func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
+
+func TestReplay_Fingerprints(t *testing.T) {
+	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[echo5lock.KeyFunc, echo5lock.Option]{
+		Keys: keys, Options: options, With: echo5lock.WithFingerprint, Without: echo5lock.WithoutFingerprint,
+		Mount: func(key echo5lock.KeyFunc, opts []echo5lock.Option, handler http.HandlerFunc) http.Handler {
+			e := echo.New()
+			e.POST("/o/:id", echo.WrapHandler(handler), echo5lock.By(key, opts...))
+			return e
+		},
+	})
+}
+
+// An accepted error is rendered by the service's error handler, and replayed as it was.
+func TestReplay_AcceptedError(t *testing.T) {
+	runs := 0
+	e := echo.New()
+	e.HTTPErrorHandler = func(c *echo.Context, err error) {
+		if response, _ := echo.UnwrapResponse(c.Response()); !response.Committed {
+			_ = c.HTML(http.StatusPaymentRequired, "<p>"+err.Error())
+		}
+	}
+	declined := errors.New("declined")
+	e.POST("/o/:key", func(*echo.Context) error { runs++; return declined },
+		echo5lock.By(echo5lock.Param("key"), echo5lock.WithLocker(locktest.New(t)), echo5lock.WithReplay(time.Hour),
+			echo5lock.WithSuccess(func(_ *echo.Context, err error) bool { return errors.Is(err, declined) })))
+	for range 2 {
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusPaymentRequired || w.Body.String() != "<p>declined" || runs != 1 {
+			t.Errorf("%d %s, %d runs", w.Code, w.Body, runs)
+		}
+	}
+}

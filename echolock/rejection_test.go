@@ -1,0 +1,90 @@
+package echolock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/echolock"
+	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+)
+
+func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter) }
+
+// A service's own error handler sees the original error and keeps its format.
+func TestRejection_CustomErrorHandler(t *testing.T) {
+	e := echo.New()
+	var got error
+	e.HTTPErrorHandler = func(err error, c echo.Context) {
+		got = err
+		var httpErr *echo.HTTPError
+		if !errors.As(err, &httpErr) {
+			t.Errorf("%T", err)
+			return
+		}
+		_ = c.HTML(httpErr.Code, "<p>"+fmt.Sprint(httpErr.Message))
+	}
+	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(&core.NotAcquiredError{Key: "id:1", RetryAfter: 30 * time.Second})))
+	w := adaptertest.Post(e, "/o/1", "")
+	var held *core.NotAcquiredError
+	var refusal *httplock.Refusal
+	if !errors.As(got, &held) || !errors.As(got, &refusal) || held.Key != "id:1" {
+		t.Errorf("the handler saw %v", got)
+	}
+	if w.Code != http.StatusConflict || w.Header().Get("Retry-After") != "1" ||
+		!strings.Contains(w.Header().Get("Content-Type"), "html") || !strings.Contains(w.Body.String(), refusal.Title) {
+		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+	}
+}
+
+func TestRejection_ClientGone(t *testing.T) {
+	e := echo.New()
+	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(context.Canceled)))
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	w := httptest.NewRecorder()
+	e.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/o/1", nil).WithContext(ctx))
+	if w.Code != httplock.StatusClientGone || w.Body.Len() != 0 {
+		t.Errorf("%d %q", w.Code, w.Body)
+	}
+}
+
+func TestRejection_WithErrorHandler(t *testing.T) {
+	for _, q := range []struct {
+		name   string
+		handle func(c echo.Context, err error) error
+		status int
+	}{
+		{"returns the refusal", func(_ echo.Context, err error) error { return err }, http.StatusConflict},
+		{"returns its own", func(echo.Context, error) error { return echo.ErrTeapot }, http.StatusTeapot},
+		{"responds", func(c echo.Context, _ error) error { return c.NoContent(http.StatusAccepted) }, http.StatusAccepted},
+		{"does nothing", func(echo.Context, error) error { return nil }, http.StatusConflict},
+	} {
+		e := echo.New()
+		e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(core.ErrNotAcquired), echolock.WithErrorHandler(q.handle)))
+		if w := adaptertest.Post(e, "/o/1", ""); w.Code != q.status {
+			t.Errorf("%s: %d, want %d", q.name, w.Code, q.status)
+		}
+	}
+}
+
+// A rejection's error handler may also bypass echo's Response.
+func TestRejection_RawWriter(t *testing.T) {
+	e := echo.New()
+	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(core.ErrNotAcquired), echolock.WithErrorHandler(func(c echo.Context, _ error) error {
+		http.Error(c.Response().Writer, "mine", http.StatusConflict)
+		return nil
+	})))
+	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusConflict || w.Body.String() != "mine\n" {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

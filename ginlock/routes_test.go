@@ -1,0 +1,108 @@
+package ginlock_test
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/ginlock"
+)
+
+func ada(*gin.Context) (string, error) { return "ada", nil }
+
+// wantResponses sends the same keyed request once for each of wants, which is a status and a body.
+func wantResponses(t *testing.T, engine *gin.Engine, body string, wants ...string) {
+	t.Helper()
+	for i, want := range wants {
+		w := postWithKey(engine, body)
+		if got := fmt.Sprint(w.Code, " ", w.Body); got != want {
+			t.Errorf("request %d: got %q, want %q", i+1, got, want)
+		}
+	}
+}
+
+// numberOrders returns a handler that responds with the number of its run.
+func numberOrders() gin.HandlerFunc {
+	var orders atomic.Int32
+	return func(c *gin.Context) { c.String(http.StatusCreated, "order %d", orders.Add(1)) }
+}
+
+func TestRoutes_NoRouteProxy(t *testing.T) {
+	legacy := gin.New()
+	legacy.POST("/", numberOrders())
+	upstream := httptest.NewServer(legacy)
+	defer upstream.Close()
+	target, err := url.Parse(upstream.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	engine := gin.New()
+	engine.Use(func(c *gin.Context) { c.Request = c.Request.WithContext(t.Context()) }) // cancelable, as a server's is
+	engine.Use(ginlock.Idempotency(ada, time.Hour, ginlock.WithLocker(locktest.New(t))))
+	engine.NoRoute(gin.WrapH(httputil.NewSingleHostReverseProxy(target)))
+	wantResponses(t, engine, "book", "201 order 1", "201 order 1")
+}
+
+func TestRoutes_NoRoutePasses(t *testing.T) {
+	locker := ginlock.WithLocker(locktest.New(t))
+	anonymous := func(*gin.Context) (string, error) { return "", nil }
+	failing := func(*gin.Context) (string, error) { return "", errors.New("nobody is logged in") }
+
+	for name, lock := range map[string]gin.HandlerFunc{
+		"By":                ginlock.By(ginlock.Header("Idempotency-Key"), locker, ginlock.WithReplay(time.Hour)),
+		"no user":           ginlock.Idempotency(anonymous, time.Hour, locker),
+		"an error":          ginlock.Idempotency(failing, time.Hour, locker),
+		"a path parameter":  ginlock.Idempotency(ginlock.Param("tenant"), time.Hour, locker),
+		"too large a body":  ginlock.Idempotency(ada, time.Hour, locker, ginlock.WithMaxBody(2)),
+		"a skipped request": ginlock.Idempotency(ada, time.Hour, locker, ginlock.WithSkipper(func(*gin.Context) bool { return true })),
+	} {
+		t.Run(name, func(t *testing.T) {
+			engine := gin.New()
+			engine.Use(lock)
+			engine.NoRoute(func(c *gin.Context) {
+				if body, err := c.GetRawData(); string(body) != "book" {
+					t.Errorf("the handler reads %q, %v", body, err)
+				}
+			}, numberOrders())
+			wantResponses(t, engine, "book", "201 order 1", "201 order 2")
+		})
+	}
+}
+
+// During a deployment the retry may reach an instance that has the route.
+func TestRoutes_NoRouteGinsOwnResponseIsNotStored(t *testing.T) {
+	belowServerError := ginlock.WithSuccess(func(c *gin.Context) bool { return c.Writer.Status() < 500 })
+	engine := gin.New()
+	engine.HandleMethodNotAllowed = true
+	engine.Use(ginlock.Idempotency(ada, time.Hour, ginlock.WithLocker(locktest.New(t)), belowServerError))
+
+	engine.GET("/other", numberOrders())
+	wantResponses(t, engine, "", "404 404 page not found", "404 404 page not found")
+	engine.GET("/", numberOrders())
+	wantResponses(t, engine, "", "405 405 method not allowed", "405 405 method not allowed")
+	engine.POST("/", numberOrders())
+	wantResponses(t, engine, "", "201 order 1", "201 order 1")
+}
+
+// HandleContext runs the engine's middlewares a second time.
+func TestRoutes_NoRouteRewrite(t *testing.T) {
+	engine := gin.New()
+	engine.Use(ginlock.Idempotency(ada, time.Hour, ginlock.WithLocker(locktest.New(t))))
+	engine.POST("/v1", numberOrders())
+	engine.NoRoute(func(c *gin.Context) {
+		c.Request.URL.Path = strings.TrimSuffix("/v1"+c.Request.URL.Path, "/")
+		engine.HandleContext(c)
+	})
+	wantResponses(t, engine, "book", "201 order 1", "201 order 1")
+}

@@ -1,0 +1,98 @@
+package httplock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/latchkit/latchkit/core/locktest"
+	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+)
+
+func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunHTTP(t, adapter) }
+
+func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
+
+func TestReplay_Fingerprints(t *testing.T) {
+	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[httplock.KeyFunc, httplock.Option]{
+		Keys: keys, Options: options, With: httplock.WithFingerprint, Without: httplock.WithoutFingerprint,
+		Mount: func(key httplock.KeyFunc, opts []httplock.Option, handler http.HandlerFunc) http.Handler {
+			return httplock.By(key, opts...)(handler)
+		},
+	})
+}
+
+func TestReplay_BrokenFormParsedByOuterMiddleware(t *testing.T) {
+	const part = "--b\r\nContent-Disposition: form-data; name=\"order\"\r\n\r\n42"
+	for _, key := range []httplock.KeyFunc{httplock.Query("key"), httplock.Form("order"), httplock.BodyHash()} {
+		r := httptest.NewRequest(http.MethodPost, "/?key=1", strings.NewReader(part))
+		r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
+		r.FormValue("csrf")
+
+		w := httptest.NewRecorder()
+		httplock.By(key, httplock.WithLocker(locktest.New(t)), httplock.WithReplay(time.Hour))(ok).ServeHTTP(w, r)
+		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "multipart form is incomplete") {
+			t.Errorf("%d %s", w.Code, w.Body)
+		}
+	}
+}
+
+func TestReplay_ByParamPanics(t *testing.T) {
+	defer func() {
+		if text := fmt.Sprint(recover()); !strings.Contains(text, `httplock.By(httplock.Join(user, httplock.Header("Idempotency-Key")), httplock.WithReplay(`) {
+			t.Errorf("no recipe: %s", text)
+		}
+	}()
+	httplock.ByParam("order", httplock.WithReplay(time.Hour))
+}
+
+// With WithMaxReplay(0) no response is stored, but a retry still does not run.
+func TestReplay_WithMaxReplayZero(t *testing.T) {
+	locks, runs := locktest.New(t), 0
+	mux := http.NewServeMux()
+	mux.Handle("POST /o/{key}", httplock.By(httplock.Param("key"), httplock.WithLocker(locks), httplock.WithReplay(time.Hour), httplock.WithMaxReplay(0))(
+		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { runs++; w.Header().Set("Location", "/secret") })))
+	for _, status := range []int{http.StatusOK, http.StatusConflict} {
+		if w := adaptertest.Post(mux, "/o/1", ""); w.Code != status || runs != 1 {
+			t.Errorf("%d after %d runs, want %d", w.Code, runs, status)
+		}
+	}
+	if info, err := locks.Inspect(context.Background(), "key:1"); err != nil || !info.Completed || info.Answer != 0 {
+		t.Errorf("%+v, %v", info, err)
+	}
+}
+
+// wrapped is a typical middleware's writer. http.ResponseController finds its optional interfaces,
+// but a type assertion does not.
+type wrapped struct{ http.ResponseWriter }
+
+func (w wrapped) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+// disconnectedWriter is a connection whose client has left, so that Flush fails.
+type disconnectedWriter struct{ http.ResponseWriter }
+
+func (disconnectedWriter) FlushError() error { return errors.New("broken pipe") }
+
+// The whole response is stored after a disconnect, also behind a wrapped writer.
+func TestReplay_DisconnectBehindWrappedWriter(t *testing.T) {
+	handler := httplock.By(httplock.Query("k"), httplock.WithLocker(locktest.New(t)), httplock.WithReplay(time.Minute))(
+		http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			for _, row := range []string{"one, ", "two, ", "three"} {
+				_, _ = io.WriteString(w, row)
+				if err := http.NewResponseController(w).Flush(); err != nil {
+					return
+				}
+			}
+		}))
+	handler.ServeHTTP(wrapped{disconnectedWriter{httptest.NewRecorder()}}, httptest.NewRequest(http.MethodPost, "/?k=1", nil))
+	if again := adaptertest.Post(handler, "/?k=1", ""); again.Body.String() != "one, two, three" {
+		t.Errorf("a repetition gets %q", again.Body)
+	}
+}
