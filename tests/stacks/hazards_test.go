@@ -361,7 +361,7 @@ func TestEcho5_ProblemDetailsHandlerKeepsOurTypes(t *testing.T) {
 }
 
 // The changelog gives this recipe to services that use 303 for failures too.
-func TestWithSuccess_RestoresThe2xxRule(t *testing.T) {
+func TestSuccess_WithSuccessRestoresThe2xxRule(t *testing.T) {
 	runs := 0
 	handler := httplock.By(httplock.Query("key"), httplock.WithLocker(locktest.New(t)), httplock.WithCooldown(time.Hour),
 		httplock.WithSuccess(func(_ *http.Request, status int) bool { return status/100 == 2 }),

@@ -1,4 +1,5 @@
-// Package stacks_test checks cooldown and replay inside the real middleware of each framework.
+// Package stacks_test tests the adapters inside other libraries: the real middleware of each framework,
+// chi, websockets and interceptor chains.
 package stacks_test
 
 import (

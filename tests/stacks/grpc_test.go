@@ -1,4 +1,4 @@
-package adapters
+package stacks_test
 
 import (
 	"context"
@@ -24,7 +24,7 @@ func TestGRPCMiddleware_RecoveryAndSelector(t *testing.T) {
 	locks := locktest.New(t)
 	key := func(context.Context, any) (string, error) { return "order:42", nil }
 	onlyUnary := selector.MatchFunc(func(_ context.Context, c interceptors.CallMeta) bool { return c.Method == "UnaryCall" })
-	client := serve(t, grpc.ChainUnaryInterceptor(
+	client := serveGRPC(t, grpc.ChainUnaryInterceptor(
 		recovery.UnaryServerInterceptor(),
 		selector.UnaryServerInterceptor(grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(locks)), onlyUnary)))
 
@@ -46,21 +46,21 @@ func TestGRPCMiddleware_RecoveryAndSelector(t *testing.T) {
 	}
 }
 
-type service struct {
+type panickingService struct {
 	shop.UnimplementedTestServiceServer
 }
 
-func (service) UnaryCall(context.Context, *shop.SimpleRequest) (*shop.SimpleResponse, error) {
+func (panickingService) UnaryCall(context.Context, *shop.SimpleRequest) (*shop.SimpleResponse, error) {
 	panic("in the handler")
 }
 
-func (service) EmptyCall(context.Context, *shop.Empty) (*shop.Empty, error) {
+func (panickingService) EmptyCall(context.Context, *shop.Empty) (*shop.Empty, error) {
 	return &shop.Empty{}, nil
 }
 
-func serve(t *testing.T, opts ...grpc.ServerOption) shop.TestServiceClient {
+func serveGRPC(t *testing.T, opts ...grpc.ServerOption) shop.TestServiceClient {
 	t.Helper()
-	return serveService(t, service{}, opts...)
+	return serveService(t, panickingService{}, opts...)
 }
 
 func serveService(t *testing.T, handler shop.TestServiceServer, opts ...grpc.ServerOption) shop.TestServiceClient {

@@ -1,4 +1,4 @@
-package adapters
+package stacks_test
 
 import (
 	"context"
