@@ -5,8 +5,6 @@ import (
 	"testing"
 )
 
-// The tests that need a database and its driver are in tests/sqllock.
-
 func TestEncode_SizeLimit(t *testing.T) {
 	if result, _, err := encode("abc", 5); string(result) != `"abc"` || err != nil {
 		t.Errorf("at the limit: got %s, %v", result, err)
