@@ -1,6 +1,7 @@
 package ginlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -22,7 +23,10 @@ type exchange struct {
 	wasBypassed bool // a response was sent without passing the Recorder
 }
 
-func (x *exchange) Route() string { return x.outer.Method + " " + x.c.FullPath() }
+// Route takes each path under NoRoute for a route of its own.
+func (x *exchange) Route() string {
+	return x.outer.Method + " " + cmp.Or(x.c.FullPath(), x.outer.URL.Path)
+}
 
 func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {
 	if !x.hasRoute {

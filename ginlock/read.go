@@ -27,6 +27,9 @@ func (x *exchange) Key() (string, error) {
 
 func (x *exchange) FingerprintValue() (string, error) {
 	value, err := x.fingerprint(x.c)
+	if !x.hasRoute && (err != nil || value == "") { // like the key function, it may rely on a route
+		err = admit.ErrNoKey
+	}
 	if errors.Is(err, admit.ErrNoKey) { // the default fingerprint takes its place
 		if err := restoreBody(x.c); err != nil {
 			return "", err

@@ -80,6 +80,39 @@ func TestRoutes_NoRoutePasses(t *testing.T) {
 	}
 }
 
+// A fingerprint function may rely on a route, or on a kind of body that the proxied service lacks.
+func TestRoutes_NoRouteUsesTheDefaultFingerprintAfterAnError(t *testing.T) {
+	for name, fingerprint := range map[string]ginlock.KeyFunc{
+		"a body that is not JSON": ginlock.Optional(ginlock.JSONHash()),
+		"a path parameter":        ginlock.Param("id"),
+	} {
+		t.Run(name, func(t *testing.T) {
+			engine := gin.New()
+			engine.Use(ginlock.Idempotency(ada, time.Hour, ginlock.WithLocker(locktest.New(t)), ginlock.WithFingerprint(fingerprint)))
+			engine.NoRoute(numberOrders())
+
+			wantResponses(t, engine, "book", "201 order 1", "201 order 1")
+			if w := postWithKey(engine, "lamp"); w.Code != http.StatusUnprocessableEntity {
+				t.Errorf("another body got %d %s, want 422", w.Code, w.Body)
+			}
+		})
+	}
+}
+
+func TestRoutes_NoRoutePerRouteSeparatesPaths(t *testing.T) {
+	engine := gin.New()
+	engine.Use(ginlock.Idempotency(ada, time.Hour, ginlock.WithLocker(locktest.New(t)), ginlock.WithPerRoute()))
+	engine.NoRoute(numberOrders())
+
+	for _, c := range []struct{ path, want string }{{"/books", "order 1"}, {"/lamps", "order 2"}, {"/books", "order 1"}} {
+		r, w := httptest.NewRequest(http.MethodPost, c.path, nil), httptest.NewRecorder()
+		r.Header.Set("Idempotency-Key", "k")
+		if engine.ServeHTTP(w, r); w.Body.String() != c.want {
+			t.Errorf("%s: got %d %s, want %s", c.path, w.Code, w.Body, c.want)
+		}
+	}
+}
+
 // During a deployment the retry may reach an instance that has the route.
 func TestRoutes_NoRouteGinsOwnResponseIsNotStored(t *testing.T) {
 	belowServerError := ginlock.WithSuccess(func(c *gin.Context) bool { return c.Writer.Status() < 500 })
