@@ -29,7 +29,7 @@ body:
   - type: input
     id: redis
     attributes:
-      label: Redis version and topology
+      label: Redis or PostgreSQL version and topology
       placeholder: "Redis 7.2, Sentinel; or ElastiCache, Valkey 8, cluster mode"
     validations:
       required: true

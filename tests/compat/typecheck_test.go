@@ -61,7 +61,7 @@ func loadTrees(t *testing.T, oldDir, newDir string) (oldTree, newTree *sourceTre
 // exportFiles maps the import paths of the library's dependencies to their compiled export data.
 var exportFiles = sync.OnceValues(func() (map[string]string, error) {
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}
-	for _, name := range []string{"contrib/...", "core/locktest", "echo5lock", "echolock", "fallback", "ginlock", "grpclock", "httplock", "otellock", "sqllock"} {
+	for _, name := range []string{"contrib/...", "core/locktest", "echo5lock", "echolock", "fallback", "ginlock", "grpclock", "httplock", "otellock", "pglock", "sqllock"} {
 		args = append(args, path.Join(rootModule, name))
 	}
 	out, err := tryRun(".", nil, "go", args...)
