@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -54,6 +55,13 @@ func classifyConnectError(err error) error {
 func isFailedDial(err error) bool {
 	if outOfSockets := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE); outOfSockets {
 		return false
+	}
+
+	// pgx joins the errors of its attempts, such as one with TLS and one without. If one reached a slow
+	// server and used up the time, the later ones fail while they dial, so all must have failed that way.
+	var attempts interface{ Unwrap() []error }
+	if errors.As(err, &attempts) {
+		return !slices.ContainsFunc(attempts.Unwrap(), func(attempt error) bool { return !isFailedDial(attempt) })
 	}
 
 	// pgx resolves names itself, and keeps only the text of a dial that has timed out.

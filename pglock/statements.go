@@ -1,8 +1,8 @@
 package pglock
 
 // Schema returns the SQL that creates the table latchkit_locks and its index in the first schema of
-// the search path. It is one statement, and does nothing if they exist. It is safe to run at every
-// start, from several instances at once, and beside open transactions.
+// the search path, unless that path already has them. It is one statement, and is safe to run at
+// every start, from several instances at once, and beside open transactions.
 func Schema() string { return schemaSQL }
 
 // IF NOT EXISTS alone fails when two sessions create the table at once, hence the advisory lock (its

@@ -71,6 +71,7 @@ func TestPage_SQL(t *testing.T) {
 		role := db.newRole()
 		db.exec(strings.Replace(grant, "TO shop", "TO "+role, 1))
 		db.exec(`INSERT INTO latchkit_locks VALUES ('old', '{}', 1, NULL, NULL, '2001-01-01')`)
+		db.exec(`INSERT INTO latchkit_locks VALUES ('order:41', jsonb_build_object('owner', jsonb_build_object('until', now())), 1, NULL, NULL, now())`)
 
 		locks := db.with("user=" + role).engine(core.WithLabel("web-1"))
 		held := acquire(t, locks, "order:42")
@@ -94,7 +95,7 @@ func TestPage_SQL(t *testing.T) {
 
 func TestPage_ConnectionString(t *testing.T) {
 	settings := []string{"default_transaction_isolation=read%20committed", "connect_timeout=1"}
-	for _, setting := range append(settings, clients[0].forPgBouncer, clients[1].forPgBouncer) {
+	for _, setting := range append(settings, "search_path=locks", clients[0].forPgBouncer, clients[1].forPgBouncer) {
 		if !strings.Contains(readFile(t, page), "`"+setting+"`") {
 			t.Errorf("the page does not name %s", setting)
 		}

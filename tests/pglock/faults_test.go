@@ -128,6 +128,23 @@ func TestDialTimeout_IsAnOutageWithPgx(t *testing.T) {
 	awaitOutage(t, backend)
 }
 
+// With its default sslmode pgx connects twice. A slow server uses up the time in the first attempt, so
+// the second fails while it dials.
+func TestSlowHandshake_IsNoOutageWithPgx(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0") // the system accepts connections, and nothing replies
+	must(t, err)
+	defer listener.Close()
+
+	backend := pglock.Backend("pgx", "postgres://shop@"+listener.Addr().String()+"/shop?sslmode=prefer")
+	defer backend.Close()
+	_, err = backend.Acquire(t.Context(), newHold("k"))
+	wantInconclusive(t, err)
+
+	must(t, listener.Close())
+	awaitOutage(t, backend)
+}
+
 func TestCrash(t *testing.T) {
 	t.Parallel()
 	for _, c := range clients {

@@ -4,6 +4,7 @@ package pglock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"sync"
@@ -35,11 +36,17 @@ func TestRenewal_HandlersExhaustTheirPool(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, db *database) {
 		const handlers = 10
 		db.SetMaxOpenConns(handlers)
+		other := db.engine()
 		shop := newShop(db.engine(core.WithTTL(shortTTL)), func(c *gin.Context) {
 			tx, err := db.Begin()
 			if err == nil {
 				defer tx.Rollback()
 				err = outliveTTL(c.Request.Context())
+			}
+			if lease, ok := core.FromContext(c.Request.Context()); !ok {
+				t.Error("the handler has no lease")
+			} else if _, err := other.Acquire(t.Context(), lease.Key()); !errors.Is(err, core.ErrNotAcquired) {
+				t.Errorf("after the TTL another instance got error %v, want %v", err, core.ErrNotAcquired)
 			}
 			c.String(http.StatusCreated, "error: %v", err)
 		})
