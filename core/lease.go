@@ -70,14 +70,16 @@ func (l *Lease) Backend() string {
 }
 
 // Fence returns the fencing token, which is greater than that of every earlier lease on the key. It
-// is 0 if the backend, or a fallback in its place, cannot fence. docs/safety.md lists the exceptions
-// to the order, such as a hand-off just after Redis has lost the key.
+// is 0 if the backend, or a fallback in its place, cannot fence. The [safety guide] lists the
+// exceptions to the order, such as a hand-off just after Redis has lost the key.
 //
 // A database that rejects tokens smaller than the largest it has seen is safe from a holder that
 // was paused past its lease. Record the token before the first read, not only with the write;
 // sqllock.Fence does that.
 //
 // Source: https://martin.kleppmann.com/2016/02/08/how-to-do-distributed-locking.html
+//
+// [safety guide]: https://github.com/latchkit/latchkit/blob/main/docs/safety.md#where-fences-are-out-of-order
 func (l *Lease) Fence() int64 {
 	if l == nil {
 		return 0

@@ -129,6 +129,9 @@ func WithFair() Option { return func(s *settings) { s.Fair = true } }
 //
 // A waiting writer blocks new readers, so a constant supply of writers starves readers unless all
 // callers use [WithFair]. Each reader has its own TTL.
+//
+// A reader cannot upgrade its lock. That error matches both [ErrInvalidOption] and [ErrNotAcquired],
+// so check for the first before you retry.
 func WithShared() Option {
 	return func(s *settings) {
 		require(s, s.Kind != Limited, "WithShared", "", "used without WithLimit")
@@ -200,7 +203,9 @@ func WithFingerprint(fingerprint string) Option {
 }
 
 // WithLogger sets the logger for lost leases and other problems that no caller sees. Pass it to
-// [New]. The default is [slog.Default].
+// [New]. The default is [slog.Default]. Middlewares always log to slog.Default.
+//
+// A logger that blocks delays a call or an election by up to a second for each line.
 func WithLogger(l *slog.Logger) Option { return func(s *settings) { s.logger = l } }
 
 // WithTracer sets the [Tracer]; package otellock provides one. The default, nil, means none. Events

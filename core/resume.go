@@ -11,8 +11,9 @@ import (
 
 // Resume takes over the lock that [Lease.Transfer] has left under token. A token works at most once:
 // of several callers, in any processes, no more than one gets a lease. Only a failover that loses
-// recent writes can let it work again. With [WithReplicas], Resume succeeds only when the replicas
-// know that the token is used.
+// recent writes, or a restart from a snapshot, can let it work again, and both callers then have the
+// same fencing token. With [WithReplicas], Resume succeeds only when the replicas know that the token
+// is used.
 //
 // The lease is like one from [Locks.Acquire], and opts set its TTL, label and so on. It keeps the lock
 // mode and the fingerprint of the transferred lease. If it is exclusive, its fencing token is the
@@ -20,8 +21,10 @@ import (
 //
 // The errors are:
 //   - [ErrLost] if the token was used, has expired or was changed. That does not mean that the work is
-//     done, because a worker may have died after Resume. Acquire the key and check the state of the job.
-//   - [ErrInvalidOption] if the token is malformed or was made under another prefix.
+//     done, because a worker may have died after Resume. Acquire the key, with a wait longer than
+//     the TTL, and check the state of the job.
+//   - [ErrInvalidOption] if the token is malformed or was made under another prefix. Do not acquire
+//     the key instead, because under another prefix it is another lock.
 //   - [ErrUnavailable] if the backend failed, even if a fallback stands in for it. The token may or
 //     may not be used up, so try again. The same holds for ctx's error.
 //   - [ErrNotAcquired] if a fallback still has another holder of the key in this process. The token

@@ -21,12 +21,28 @@ func Local() Backend { return memory.New() }
 //
 // Hooks that only observe, such as redisotel's, see the commands from go-redis 9.24. With older
 // versions they need ContextTimeoutEnabled: true, MaxRetries: -1, and no ReadTimeout or WriteTimeout
-// below 2 s. Hooks that rewrite keys apply to every command and must not depend on the context.
-// Support for them is deprecated: use [WithPrefix]. See docs/redis.md.
+// below 2 s. The [guide to Redis] covers topologies, client settings and the ACL.
 //
 // [New] returns [ErrInvalidOption] for a nil client, and for a Ring or a MultiDBClient, which move
 // keys to another server and so allow two holders. It cannot recognize a Sentinel client that
 // connects to replicas; every acquisition then fails with an error that names the setting.
+//
+// Support for hooks that rewrite keys is deprecated: use [WithPrefix]. With such a hook, calls share
+// no pipelines and waiters poll. It must rewrite the KEYS of both EVAL and EVALSHA, or it does not
+// apply to locks, and it must not depend on the context. On a Cluster it belongs on the Cluster
+// client, must change the arguments in place, and rules out [WithReplicas].
+//
+// Some clients have further limits:
+//   - A wrapper type may replace the client inside it. If the client is not in one of its fields,
+//     calls share no pipelines, WithReplicas fails, and an outage may go unrecognized.
+//   - A mock such as redismock is obeyed except on a Cluster. Its errors count as an outage if
+//     nothing listens at its address.
+//   - With go-redis 9.24, a process that starts while a Cluster node hangs may get [ErrUnavailable],
+//     without a fallback, for the client's ReadTimeout.
+//   - With go-redis 9.17, the race detector may report WithTimeout during the first connections,
+//     unless MaintNotificationsConfig.Mode is disabled.
+//
+// [guide to Redis]: https://github.com/latchkit/latchkit/blob/main/docs/redis.md
 func Redis(rdb redis.UniversalClient) Backend { return redisstore.New(rdb) }
 
 // Timestamp returns a Backend that uses the legacy SETNX and GETSET protocol, so that a service can
@@ -61,9 +77,14 @@ func Timestamp(rdb redis.UniversalClient) Backend { return redisstore.NewTimesta
 // [WithStrictRestart] closes this gap.
 //
 // Locks are exclusive or shared. [WithFair], [WithLimit], [WithReplicas] and [Lease.Export] return
-// [ErrInvalidOption]. See docs/redlock.md.
+// [ErrInvalidOption]. The [guide to RedLock] says how to run the nodes.
+//
+// A node that was down gets the completions that it missed only if their process still runs, for up
+// to 1,000 releases, and for a minute if a result exceeds 64 KiB.
 //
 // Source: https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/
+//
+// [guide to RedLock]: https://github.com/latchkit/latchkit/blob/main/docs/redlock.md
 func RedLock(nodes []redis.UniversalClient, opts ...RedLockOption) Backend {
 	return redlock.New(redlock.Redis(nodes), opts...)
 }
@@ -81,10 +102,11 @@ func WithNodeTimeout(d time.Duration) RedLockOption { return redlock.WithNodeTim
 // processes must use the same value.
 //
 // A quarantine does not protect cooldowns and stored results that are kept for longer. Completed
-// work can run again once a majority of the nodes have lost their data; see docs/redlock.md.
+// work can run again once a majority of the nodes have lost their data.
 func WithMaxTTL(d time.Duration) RedLockOption { return redlock.WithMaxTTL(d) }
 
 // WithStrictRestart quarantines empty nodes even if all of them are empty. A simultaneous restart
 // of all nodes is then safe, but a first start takes the maximum TTL. It also counts every
-// quarantine from the discovery of the loss, and not from the server's start.
+// quarantine from the discovery of the loss, and not from the server's start, so that a node which
+// is replaced by a server that was started earlier cannot skip it. Set it in every process.
 func WithStrictRestart() RedLockOption { return redlock.WithStrictRestart() }

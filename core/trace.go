@@ -12,6 +12,7 @@ import (
 // return quickly. A method that blocks delays the Acquire or Release that it traces, but never a
 // renewal. WaitEnd, HoldStart, AcquireEnd and ReleaseStart may run while their caller holds the
 // lock, so their time counts as its work. A panic is recovered and logged, and the call goes on.
+// A WaitStart that blocks holds up the key's wait queue for at most 25 ms.
 //
 // A context that a Tracer returns is passed to the backend only. It does not become the lease's
 // context, because a handler's spans would then be children of a span that has ended.

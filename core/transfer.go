@@ -22,7 +22,10 @@ import (
 // usual: it cancels the context, leaves the key alone and returns [ErrNotHeld]. If the token cannot
 // be sent, free the key with Resume and Release.
 //
-// Anyone who has the token can read the key from it and take the lock. Do not log it.
+// The token has at most 16 KiB. Anyone who has it can take the lock, and read the key, label, note
+// and fingerprint from it. Do not log it.
+//
+// Services that have joined the lease through [Lease.Export] remain holders beside the worker.
 //
 // Transfer makes two backend calls, which the end of ctx does not interrupt. After an error the lease
 // is still held, unless it had ended or the error is [ErrLost]. The errors are:

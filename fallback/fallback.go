@@ -18,6 +18,10 @@ import (
 // Wrap returns b with a fallback to local locks. It makes no network call, so it succeeds while b
 // is down. [core.New] reports an invalid option or a nil b.
 //
+// A local lease that b rejects at recovery, for example because of an ACL, is lost at once. With
+// go-redis 9.17, a client inside a wrapper type needs DialerRetries: 1, or the first local lock can
+// take 6 s.
+//
 // The result is a [*Backend]. Assert that type to read the state of the breakers.
 func Wrap(b core.Backend, opts ...Option) core.Backend {
 	s := defaultSettings()

@@ -16,7 +16,9 @@ const (
 	// Local grants locks that exclude each other within this process. It is the default.
 	Local Policy = iota
 	// Allow fails open: it grants every request, even for a key that is held. It suits work that
-	// should rather run twice than not at all.
+	// should rather run twice than not at all. Such a lease is never written to the backend, so it
+	// excludes nobody after recovery either. A lock from before the outage still excludes others in
+	// its process until its next renewal.
 	Allow
 )
 

@@ -37,7 +37,8 @@ var _ gocron.Locker = (*Locker)(nil)
 // A run excludes other runs while it lasts, and until nine tenths of the interval after it was due.
 // Machines whose schedules are out of phase therefore do not each run the job. A run that starts up
 // to half an interval late does not delay the next one. A run that fails counts too, because gocron
-// does not report the failure.
+// does not report the failure. With an irregular schedule, two runs can start as little as four
+// tenths of the interval apart.
 //
 // The options are those of [core.Locks.Acquire]. NewLocker panics if locks is nil or every is not
 // between 1 s and 31 days.

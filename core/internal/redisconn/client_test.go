@@ -278,7 +278,7 @@ func TestClient_ReplacedClusterReportsOutage(t *testing.T) {
 // it clones the client, and writes them when it sets up a connection.
 func TestClient_FirstConcurrentCallsOnCluster(t *testing.T) {
 	// A second lookup, which a busy machine would start, connects while the first one clones. That is
-	// the race that docs/redis.md describes, and only go-redis can remove it.
+	// the race that core.Redis documents, and only go-redis can remove it.
 	redisconn.SetLookupDelay(t, time.Hour)
 
 	cluster := redistest.StartCluster(t, 3, 0)
