@@ -21,4 +21,6 @@ func MarkFailed(c *echo.Context) { admit.MarkFailed(c.Request().Context()) }
 //
 // It reaches every lock around the handler. It does nothing outside of one, or after the middleware has
 // returned. Code that has only the request's context calls httplock.MarkDone.
+//
+// If the lock was lost, a cooldown of less than 5s is not kept.
 func MarkDone(c *echo.Context) { admit.MarkDone(c.Request().Context()) }

@@ -33,6 +33,9 @@ func WithAcquire(opts ...core.Option) Option {
 // The cooldown belongs to the operation, "METHOD pattern key", and the lock to the resource: after
 // a payment, an order can be cancelled but not paid again. If the pattern matches a whole subtree,
 // the path is part of the operation. The cooldown costs a second key, and so a second round trip.
+//
+// [core.WithWait] applies to each of the two keys, so a request may wait twice as long.
+// Changing a route's pattern ends its cooldowns.
 func WithCooldown(d time.Duration) Option {
 	admit.RequireDuration("WithCooldown", d)
 	return func(m *middleware) { m.Cooldown = d }
@@ -46,6 +49,10 @@ func WithCooldown(d time.Duration) Option {
 // It implies [WithDetached], so make it the outermost lock. Requests are compared by method, path,
 // query and body; see [WithFingerprint], [WithoutFingerprint] and [WithMaxBody]. docs/duplicates.md
 // says what is stored, and when a request can still run twice.
+//
+// A retry is rejected as completed if it does not accept the stored Content-Encoding, or if the
+// response may have been cut off: the handler failed or its context ended while it was writing, and
+// the body neither matches its Content-Length nor is one complete JSON document.
 func WithReplay(keep time.Duration) Option {
 	admit.RequireReplay(keep)
 	return func(m *middleware) { m.Replay = keep }

@@ -26,6 +26,9 @@ func MarkFailed(ctx context.Context) { admit.MarkFailed(ctx) }
 // returned. ctx may be the request's context, the *gin.Context, or derived from either. A middleware
 // inside the lock that replaces c.Writer, and derives the request's context from c, must give its
 // writer an Unwrap method.
+//
+// If the lock was lost, a cooldown of less than 5s is not kept. Do not mark with c after the
+// handler has returned, because c may serve another request by then.
 func MarkDone(ctx context.Context) { admit.MarkDone(ctx) }
 
 func init() {

@@ -22,6 +22,9 @@ func WithFingerprint(key KeyFunc) Option {
 //
 // Not even the method and the path are compared, so routes must not share keys. The option has no
 // effect without WithReplay. Of WithFingerprint and WithoutFingerprint, the last one applies.
+//
+// A response is replayed before the body is read, so a client that is still uploading may see a
+// broken connection.
 func WithoutFingerprint() Option {
 	return func(c *config) { c.Fingerprint, c.fingerprint = web.NoFingerprint, nil }
 }

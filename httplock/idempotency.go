@@ -33,6 +33,9 @@ func Idempotency(user KeyFunc, keep time.Duration, opts ...Option) func(http.Han
 //
 // A [Join] reads its optional parts first. If one is absent, the request passes and the other parts
 // are not called. In [WithFingerprint] an absent value selects the default fingerprint.
+//
+// For a request that passes, the middleware does not turn sqllock.ErrMismatch or a lost lease into
+// 422 or 503.
 func Optional(key KeyFunc) KeyFunc { return web.Optional(key) }
 
 // WithFailOpen runs the handler without the lock while the backend is down, so duplicates may run too.
@@ -43,6 +46,9 @@ func Optional(key KeyFunc) KeyFunc { return web.Optional(key) }
 //
 // While the backend hangs, each request first waits up to 2s for it. Package fallback avoids that
 // delay.
+//
+// A request fails open only after its whole [core.WithWait], and is rejected if its deadline or wait
+// ends before the outage is known. It has no lease, so [core.WithMaxHold] does not limit it.
 func WithFailOpen() Option { return func(c *config) { c.EnableFailOpen() } }
 
 // WithReplayHeader sets the name of the header that marks a replayed response with the value "true".

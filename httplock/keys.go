@@ -38,6 +38,10 @@ func Form(name string) KeyFunc { return web.Keyed(name, web.Form(name)) }
 // and array indexes, separated by dots: "order.id" or "events.0.id". Names match in any letter case,
 // as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
 // handler can still read the whole body. See [WithMaxBody].
+//
+// A number with a fraction or an exponent results in 400 if it is 2^53 or more and float64 would
+// change it. A nested path such as "data.id" ignores ?id= if the body has the value, its type is
+// application/json and the method is not GET.
 func JSON(path string) KeyFunc { return web.Keyed(path, web.JSON(path)) }
 
 // BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.
@@ -54,6 +58,9 @@ func JSONHash() KeyFunc { return web.Keyed("body", web.JSONHash) }
 // parses the value as a number.
 //
 // If key is your own function, it may return "042" or "order:042". Int panics if key is a [Join].
+//
+// Do not parse the value with base 0, for which 042 is 34. While Int or [UUID] is being rolled out,
+// old and new processes exclude each other only for values that are already canonical.
 func Int(key KeyFunc) KeyFunc { return web.Canonical(admit.Int, key) }
 
 // UUID is like [Int] for a UUID. It accepts any letter case, with or without hyphens, braces or

@@ -43,6 +43,9 @@ func WithAcquire(opts ...core.Option) Option {
 // the path is part of the operation. So is a prefix that was removed before the router, as by
 // [http.StripPrefix]: if clients may omit it, they can pay once with it and once without. The
 // cooldown costs a second key, and so a second round trip.
+//
+// [core.WithWait] applies to each of the two keys, so a request may wait twice as long.
+// Changing a route's pattern ends its cooldowns.
 func WithCooldown(d time.Duration) Option {
 	admit.RequireDuration("WithCooldown", d)
 	return func(c *config) { c.Cooldown = d }
@@ -56,6 +59,10 @@ func WithCooldown(d time.Duration) Option {
 // It implies [WithDetached], so make it the outermost lock. Requests are compared by method, path,
 // query and body; see [WithFingerprint], [WithoutFingerprint] and [WithMaxBody]. docs/duplicates.md
 // says what is stored, and when a request can still run twice.
+//
+// A retry is rejected as completed if it does not accept the stored Content-Encoding, or if the
+// response may have been cut off: the handler failed or its context ended while it was writing, and
+// the body neither matches its Content-Length nor is one complete JSON document.
 func WithReplay(keep time.Duration) Option {
 	admit.RequireReplay(keep)
 	return func(c *config) { c.Replay = keep }

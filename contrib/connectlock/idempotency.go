@@ -18,4 +18,7 @@ func Optional(key KeyFunc) KeyFunc { return framework.Optional(key) }
 // still ends the handler.
 //
 // While the backend hangs, each call first waits up to 2s for it. Package fallback avoids that delay.
+//
+// A call fails open only after its whole [core.WithWait], and is rejected if its deadline or wait
+// ends before the outage is known. It has no lease, so [core.WithMaxHold] does not limit it.
 func WithFailOpen() Option { return newOption(rpc.WithFailOpen()) }

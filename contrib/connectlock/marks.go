@@ -21,4 +21,6 @@ func MarkFailed(ctx context.Context) { admit.MarkFailed(ctx) }
 //
 // It reaches every lock around the handler. It does nothing outside of one, or after the interceptor has
 // returned.
+//
+// If the lock was lost, a cooldown of less than 5s is not kept.
 func MarkDone(ctx context.Context) { admit.MarkDone(ctx) }

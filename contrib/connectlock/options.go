@@ -39,6 +39,8 @@ func WithAcquire(opts ...core.Option) Option { return newOption(rpc.WithAcquire(
 // The cooldown applies to the method and the key, while the lock applies to the key alone: after Pay
 // a second Pay is rejected, but Cancel of the same order runs. That takes a second key, and so a
 // second round trip.
+//
+// [core.WithWait] applies to each of the two keys, so a call may wait twice as long.
 func WithCooldown(d time.Duration) Option { return newOption(rpc.WithCooldown(d)) }
 
 // WithReplay stores the response of a successful call for keep, from 5 s to 31 days, and replays it

@@ -23,6 +23,9 @@ func MarkFailed(c fiber.Ctx) { admit.MarkFailed(c.Context()) }
 //
 // It reaches every lock around the handler. It does nothing outside of one, or after the middleware has
 // returned. Code that has only a context, derived from c or c.Context(), calls httplock.MarkDone.
+//
+// If the lock was lost, a cooldown of less than 5s is not kept. Do not mark with c after the
+// handler has returned, because c may serve another request by then.
 func MarkDone(c fiber.Ctx) { admit.MarkDone(c.Context()) }
 
 // fiberCtxKey is where c has itself, so that it can be found from a context that is derived from c or
