@@ -61,7 +61,8 @@ var (
 
 var errEmptyKey = fmt.Errorf(`%w: "": must not be empty`, ErrInvalidKey)
 
-// NotAcquiredError reports that the key is held by another caller, or is completed.
+// NotAcquiredError reports that the key is held by another caller, or is completed. Its fields,
+// such as RetryAfter and Completed, are described at [driver.NotAcquiredError].
 type NotAcquiredError = driver.NotAcquiredError
 
 // QuarantineError reports that too few nodes of a [RedLock] may grant locks, because the others

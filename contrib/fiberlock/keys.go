@@ -95,6 +95,8 @@ func Named(name string, key KeyFunc) KeyFunc { return web.Named(name, key) }
 // [github.com/latchkit/latchkit/core.JoinKey].
 func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
 
+// onBody adapts a function that reads the body. Its request has only the headers Content-Type and
+// Content-Encoding, so read any other header as header does.
 func onBody(read web.Value[*http.Request]) web.Value[fiber.Ctx] {
 	return func(c fiber.Ctx) (string, error) { return requestOf(c).readBody(read) }
 }

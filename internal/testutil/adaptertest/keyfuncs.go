@@ -10,7 +10,8 @@ type Key struct {
 	Custom func(*http.Request) (string, error)
 }
 
-// Keys are the key functions of an adapter.
+// Keys are the key functions of an adapter. Every HTTP adapter must set all of them in its
+// adapter_test.go, or Make panics.
 type Keys[K any] struct {
 	Param, Query, Header, Cookie, Form, JSON func(name string) K
 	Int, UUID                                func(key K) K
