@@ -24,7 +24,8 @@ type replyHeaderKey struct{}
 // all of its headers to header instead of calling grpc.SetHeader.
 //
 // If the handler replaces a value that header had before, a retry receives ALREADY_EXISTS. Outside
-// of a gRPC server, the values of a name that ends in "-bin" are base64, as they are on the wire.
+// of a gRPC server, the values of a name that ends in "-bin" are base64, as they are on the wire, and
+// a replay has no trailers.
 func ContextWithReplyHeader(ctx context.Context, header ReplyHeader) context.Context {
 	return context.WithValue(ctx, replyHeaderKey{}, header)
 }

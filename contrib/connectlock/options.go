@@ -56,14 +56,19 @@ func WithCooldown(d time.Duration) Option { return newOption(rpc.WithCooldown(d)
 // message with the response's Any method, because the response is not a *connect.Response.
 //
 // Streams cannot be replayed, so for them this option acts as [WithCooldown] with [WithDetached].
+//
+// A retry receives ALREADY_EXISTS instead if the response's type is not linked into the program, or if
+// the handler overwrote a header of an outer interceptor. A replayed error has all its metadata in
+// Error.Meta.
 func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(keep)) }
 
 // WithDetached keeps the handler's context alive when the client disconnects or its timeout expires.
 // The context still ends with the lease, and at a deadline that the server has set. A call that is
 // waiting for the lock always ends with its client.
 //
-// A deadline that is set outside of the lock may be taken for the client's and ignored: see "Timeouts"
-// in docs/rpc.md. To limit every handler, use [core.WithMaxHold].
+// If the request has a timeout header, every deadline from outside the outermost lock is ignored,
+// because connect does not reveal when the client's timeout began. To limit every handler, use
+// [core.WithMaxHold].
 func WithDetached() Option { return newOption(rpc.WithDetached()) }
 
 // WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
@@ -113,4 +118,7 @@ func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Op
 // Anyone with the secret can act for any holder whose tokens they see. Share it only between
 // services that trust each other, and encrypt their connections. See "Calls between services" in the
 // package documentation.
+//
+// A lock that was shared with another service is not handed off to a waiter in the same process, so
+// that waiter needs a round trip.
 func WithOwnerSecret(secret []byte) Option { return newOption(framework.WithOwnerSecret(secret)) }

@@ -19,6 +19,8 @@ import (
 // query and another in the body, and a key longer than 4 KiB. They escape colons, backslashes and
 // braces in the value, so a client can neither reach another name nor choose a Redis Cluster slot.
 // The result of your own function is used as it is. Wrap it in [Named] to have it escaped.
+//
+// order[]=7 and order=7; count as values of order, and get 400 if they differ from the key.
 type KeyFunc func(c fiber.Ctx) (string, error)
 
 // Param returns a key function for a path parameter; "*" is the first wildcard. The value is decoded
@@ -35,7 +37,7 @@ func Header(name string) KeyFunc { return web.Keyed(name, header(name)) }
 
 // Query returns a key function for a query parameter. If the body is of a type that handlers bind,
 // such as a form or JSON, it is buffered too (see [WithMaxBody]) and must not give the name a
-// different value.
+// different value. A CBOR body gets 415, and so does a compressed one that Bind parses.
 func Query(name string) KeyFunc {
 	read := uncompressed(web.Query(name), isBoundType)
 	return web.Keyed(name, field("query parameter "+strconv.Quote(name), read, name))
@@ -45,7 +47,7 @@ func Query(name string) KeyFunc {
 func Cookie(name string) KeyFunc { return web.Keyed(name, cookie(name)) }
 
 // Form returns a key function for a field of a URL-encoded or multipart body. The handler can still
-// read the whole body. See [WithMaxBody].
+// read the whole body. See [WithMaxBody]. A compressed body gets 415.
 func Form(name string) KeyFunc {
 	read := uncompressed(web.Form(name), anyType)
 	return web.Keyed(name, field("form field "+strconv.Quote(name), read, name))
@@ -54,7 +56,7 @@ func Form(name string) KeyFunc {
 // JSON returns a key function for a string or number in a JSON body. The path lists member names
 // and array indexes, separated by dots: "order.id" or "events.0.id". Names match in any letter case,
 // as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
-// handler can still read the whole body. See [WithMaxBody].
+// handler can still read the whole body. See [WithMaxBody]. A compressed body gets 415.
 //
 // A number with a fraction or an exponent results in 400 if it is 2^53 or more and float64 would
 // change it. A nested path such as "data.id" ignores ?id= if the body has the value, its type is

@@ -53,6 +53,9 @@ func WithCooldown(d time.Duration) Option {
 // A retry is rejected as completed if it does not accept the stored Content-Encoding, or if the
 // response may have been cut off: the handler failed or its context ended while it was writing, and
 // the body neither matches its Content-Length nor is one complete JSON document.
+//
+// A multipart retry between fiber and another framework gets 422, unless its fields are sorted or the
+// app has DisablePreParseMultipartForm.
 func WithReplay(keep time.Duration) Option {
 	admit.RequireReplay(keep)
 	return func(m *middleware) { m.Replay = keep }
