@@ -1,0 +1,48 @@
+package docs
+
+import (
+	"errors"
+	"io/fs"
+	"regexp"
+	"slices"
+	"testing"
+)
+
+// setsUp matches code that sets up a route, an interceptor, a worker or a shutdown.
+var setsUp = regexp.MustCompile(`\.(GET|POST|PUT|PATCH|DELETE|Post|Use|Handle|HandleFunc|AddRoutes|Lead|Resume|NewJob|AddFunc|Shutdown|GracefulStop)\(|lock\.\w*Interceptor\(`)
+
+// Compiling is not enough for a block that sets something up: it can still leave a route unprotected.
+func TestSetUpBlocks_AreRun(t *testing.T) {
+	t.Parallel()
+	_, run := spliceShop(t)
+	run = append(run, tutorialBlocks(t)...)
+
+	var blocks []block
+	for _, p := range allPages(t) {
+		if p.name != "README.zh-CN.md" { // TestTranslation_MatchesREADME checks that its code is the same
+			blocks = append(blocks, p.blocks...)
+		}
+	}
+	for _, pkg := range append(slices.Clone(publicPackages), "contrib/gocronlock") {
+		comment, err := readBlocks(pkg + "/doc.go")
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			t.Fatal(err)
+		}
+		blocks = append(blocks, comment...)
+	}
+
+	n := 0
+	for _, b := range blocks {
+		if b.lang != "go" || !setsUp.MatchString(b.text) {
+			continue
+		}
+		n++
+		isDeclaredInShop := slices.Contains(shopPages, b.page) && (b.isFile() || isValidGo("package shop\n"+b.text))
+		if !isDeclaredInShop && !slices.Contains(run, b) {
+			t.Errorf("%s:%d: no test runs this block; add a //docs:block directive to one in testdata/shop", b.page, b.line)
+		}
+	}
+	if n < 30 {
+		t.Errorf("found %d blocks", n)
+	}
+}
