@@ -47,12 +47,14 @@ func WithCooldown(d time.Duration) Option {
 // Header("Idempotency-Key")). 0 disables it; any other value overrides [WithCooldown].
 //
 // It implies [WithDetached], so make it the outermost lock. Requests are compared by method, path,
-// query and body; see [WithFingerprint], [WithoutFingerprint] and [WithMaxBody]. docs/duplicates.md
-// says what is stored, and when a request can still run twice.
+// query and body; see [WithFingerprint], [WithoutFingerprint] and [WithMaxBody].
+// [Duplicate submissions] says what is stored, and when a request can still run twice.
 //
 // A retry is rejected as completed if it does not accept the stored Content-Encoding, or if the
 // response may have been cut off: the handler failed or its context ended while it was writing, and
 // the body neither matches its Content-Length nor is one complete JSON document.
+//
+// [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
 func WithReplay(keep time.Duration) Option {
 	admit.RequireReplay(keep)
 	return func(m *middleware) { m.Replay = keep }
