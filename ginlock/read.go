@@ -19,10 +19,14 @@ type keyFuncs struct {
 // route, and a 404 must not become a 400 or a 500.
 func (x *exchange) Key() (string, error) {
 	key, err := x.key(x.c)
-	if !x.hasRoute && (err != nil || key == "") {
-		return "", admit.ErrNoKey
+	if x.hasRoute || err == nil && key != "" {
+		return key, err
 	}
-	return key, err
+
+	if err != nil {
+		x.LogIgnoredKeyError(x.outer.Context(), err)
+	}
+	return "", admit.ErrNoKey
 }
 
 func (x *exchange) FingerprintValue() (string, error) {

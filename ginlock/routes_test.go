@@ -16,6 +16,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 func ada(*gin.Context) (string, error) { return "ada", nil }
@@ -77,6 +78,27 @@ func TestRoutes_NoRoutePasses(t *testing.T) {
 			}, numberOrders())
 			wantResponses(t, engine, "book", "201 order 1", "201 order 2")
 		})
+	}
+}
+
+func TestRoutes_NoRouteLogsTheKeyFunctionsError(t *testing.T) {
+	logged := logtest.Capture(t)
+	locker := ginlock.WithLocker(locktest.New(t))
+	failing := func(*gin.Context) (string, error) { return "", errors.New("the session store is down") }
+
+	engine := gin.New()
+	engine.Use(ginlock.Idempotency(ginlock.Param("tenant"), time.Hour, locker), ginlock.Idempotency(failing, time.Hour, locker))
+	engine.NoRoute(func(*gin.Context) {})
+
+	engine.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
+	if logged.String() != "" {
+		t.Errorf("a request without the header logged:\n%s", logged)
+	}
+
+	postWithKey(engine, "book")
+	postWithKey(engine, "book")
+	if got := logged.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, "the session store is down") {
+		t.Errorf("got the log %q, want one line with the cause", got)
 	}
 }
 

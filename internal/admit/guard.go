@@ -138,11 +138,15 @@ func (g *Guard) Refuse(ctx context.Context, err error) *Rejection {
 // RefuseKey returns the Rejection for a request whose key could not be read. A key function's error
 // is the client's fault, unless ctx has ended or a KeyError says otherwise.
 func (g *Guard) RefuseKey(ctx context.Context, err error) *Rejection {
-	var key *KeyError
-	if !errors.As(err, &key) && classifyContextError(ctx, err) == nil {
-		err = &KeyError{Reason: BadKey, Text: "the request carries no usable key", Cause: err, IsCustom: true}
+	return g.Refuse(ctx, asKeyError(ctx, err))
+}
+
+// asKeyError wraps the error of a user's own key function in a KeyError, and returns others unchanged.
+func asKeyError(ctx context.Context, err error) error {
+	if errors.As(err, new(*KeyError)) || classifyContextError(ctx, err) != nil {
+		return err
 	}
-	return g.Refuse(ctx, err)
+	return &KeyError{Reason: BadKey, Text: "the request carries no usable key", Cause: err, IsCustom: true}
 }
 
 func (g *Guard) reject(ctx context.Context, r Request, err error) *Rejection {
@@ -194,5 +198,18 @@ func (g *Guard) logKeyError(ctx context.Context, r *Rejection) {
 	if n := g.keyErrors.count(time.Now()); n > 0 {
 		slog.WarnContext(ctx, "latchkit: requests are refused, because a key function has returned an error",
 			"requests", n, "error", key.Error(), "next", "clients are told that their request is invalid: check that it is")
+	}
+}
+
+// LogIgnoredKeyError is for a request that passes without a lock although its key could not be read.
+// It logs err if that comes from a user's own key function.
+func (g *Guard) LogIgnoredKeyError(ctx context.Context, err error) {
+	var key *KeyError
+	if errors.Is(err, ErrNoKey) || !errors.As(asKeyError(ctx, err), &key) || !key.IsCustom {
+		return
+	}
+	if n := g.keyErrors.count(time.Now()); n > 0 {
+		slog.WarnContext(ctx, "latchkit: requests without a route run unlocked, because a key function has returned an error",
+			"requests", n, "error", key.Error(), "next", "duplicates reach the NoRoute handler: check the key function")
 	}
 }
