@@ -31,6 +31,9 @@ const MaxKeep = 31 * 24 * time.Hour
 // If concurrent reads exceed what the network delivers in a second or two, callers get
 // [ErrUnavailable] from a healthy server. When many callers read a large result, store it elsewhere
 // and complete the key with a reference to it.
+//
+// A result above Redis's proto-max-bulk-len or client-query-buffer-limit is dropped, and the key is
+// completed without it.
 const MaxResult = 16 << 20
 
 const (

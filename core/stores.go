@@ -21,7 +21,13 @@ func Local() Backend { return memory.New() }
 //
 // Hooks that only observe, such as redisotel's, see the commands from go-redis 9.24. With older
 // versions they need ContextTimeoutEnabled: true, MaxRetries: -1, and no ReadTimeout or WriteTimeout
-// below 2 s. The [guide to Redis] covers topologies, client settings and the ACL.
+// below 2 s. Hooks also see a harmless NOSCRIPT when a server first gets a script, and a dry run
+// before the first lock, whose commands have "latchkit~none" in their keys and are not sent. The
+// [guide to Redis] covers topologies, client settings and the ACL.
+//
+// To confirm an outage, the backend opens a fresh connection with the client's Dialer, without dial
+// hooks, and sends one unauthenticated PING. With Sentinel it also opens one every 10 s while it is
+// in use, to learn the master's address.
 //
 // [New] returns [ErrInvalidOption] for a nil client, and for a Ring or a MultiDBClient, which move
 // keys to another server and so allow two holders. It cannot recognize a Sentinel client that
@@ -33,8 +39,9 @@ func Local() Backend { return memory.New() }
 // client, must change the arguments in place, and rules out [WithReplicas].
 //
 // Some clients have further limits:
-//   - A wrapper type may replace the client inside it. If the client is not in one of its fields,
-//     calls share no pipelines, WithReplicas fails, and an outage may go unrecognized.
+//   - A wrapper type may replace the client inside it, and its ReadTimeout and MaxRetries apply. If
+//     the client is not in one of its fields, calls share no pipelines, WithReplicas fails, and an
+//     outage may go unrecognized.
 //   - A mock such as redismock is obeyed except on a Cluster. Its errors count as an outage if
 //     nothing listens at its address.
 //   - With go-redis 9.24, a process that starts while a Cluster node hangs may get [ErrUnavailable],
@@ -66,11 +73,12 @@ func Timestamp(rdb redis.UniversalClient) Backend { return redisstore.NewTimesta
 // changed.
 //
 // [New] fails if two clients lead to the same server. It succeeds while nodes are down, and they
-// join when they reply.
+// join when they reply. A node that hangs delays it by a few seconds.
 //
 // A node that has lost its data (a restart, FLUSHALL, a promoted replica) may have lost a lock. It
 // is quarantined: it grants no new locks until all that it may have lost have expired (see
-// [WithMaxTTL]). Existing leases continue.
+// [WithMaxTTL]). Existing leases continue. Every grant checks the node's state in the same round
+// trip, and each process probes all nodes every 5 s while it uses locks.
 //
 // If all nodes lose their data at once, or one after another while no process uses them, that looks
 // like a first start. A second holder is then possible until the first one renews.
@@ -95,6 +103,9 @@ type RedLockOption = redlock.Option
 // WithNodeTimeout sets how long a call waits for one node, from 1 ms to 10 s. A value that is set
 // is capped at 1 s. The default is 250 ms, and grows to at most 1.9 s for distant nodes. The
 // timeout never exceeds a quarter of the lock's TTL.
+//
+// A node that hangs costs little, because calls skip it once it lags behind. It counts as down only
+// if a fresh connection fails too, because the client's pool may be exhausted.
 func WithNodeTimeout(d time.Duration) RedLockOption { return redlock.WithNodeTimeout(d) }
 
 // WithMaxTTL sets the longest TTL that a lock may have, from 10 ms to 24 h. The default is 1 min,

@@ -108,7 +108,8 @@ func WithMaxLocalHold(d time.Duration) Option {
 // waits if it may, and otherwise returns core.ErrUnavailable. It has no effect with [Allow].
 //
 // If d is the longest TTL in use and all processes use [WithoutCarryOver], every lease that the
-// backend granted before the outage has ended by then. The default is 0.
+// backend granted before the outage has ended by then. Local locks of different processes still
+// overlap each other. The default is 0.
 func WithDrain(d time.Duration) Option {
 	return func(s *settings) {
 		s.require(d >= 0, "WithDrain", d, "0 or more")

@@ -42,7 +42,7 @@ func newLocks(ctx context.Context, db *sql.DB, dsn string) (*core.Locks, error) 
 	if _, err := db.ExecContext(ctx, pglock.Schema()); err != nil {
 		return nil, err
 	}
-	return core.New(pglock.Backend("pgx", dsn))
+	return core.New(pglock.Backend("pgx", dsn), core.WithPrefix("shop:lock:"))
 }
 
 func TestPage_Go(t *testing.T) {
@@ -58,7 +58,7 @@ func TestPage_Go(t *testing.T) {
 
 		lease := acquire(t, locks, "k")
 		defer lease.Release(t.Context())
-		refusal(t, db.engine(), "k")
+		refusal(t, db.engine(core.WithPrefix("shop:lock:")), "k")
 	})
 }
 
@@ -71,23 +71,24 @@ func TestPage_SQL(t *testing.T) {
 		role := db.newRole()
 		db.exec(strings.Replace(grant, "TO shop", "TO "+role, 1))
 		db.exec(`INSERT INTO latchkit_locks VALUES ('old', '{}', 1, NULL, NULL, '2001-01-01')`)
-		db.exec(`INSERT INTO latchkit_locks VALUES ('order:41', jsonb_build_object('owner', jsonb_build_object('until', now())), 1, NULL, NULL, now())`)
+		db.exec(`INSERT INTO latchkit_locks VALUES ('shop:lock:order:42:expired', jsonb_build_object('owner', jsonb_build_object('until', now())), 1, NULL, NULL, now())`)
 
-		locks := db.with("user=" + role).engine(core.WithLabel("web-1"))
+		locks := db.with("user=" + role).engine(core.WithPrefix("shop:lock:"), core.WithLabel("web-1"))
 		held := acquire(t, locks, "order:42")
-		must(t, acquire(t, locks, "order:43").Complete(t.Context(), []byte("receipt"), time.Hour))
-		must(t, acquire(t, locks, "order:44").Release(t.Context()))
+		must(t, acquire(t, locks, "order:42:paid").Complete(t.Context(), []byte("receipt"), time.Hour))
+		must(t, acquire(t, locks, "order:42:released").Release(t.Context()))
+		must(t, acquire(t, locks, "order:43").Complete(t.Context(), nil, time.Hour))
 		testwait.Until(t, "the sweep", func() bool { return db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE key = 'old'`) == 0 })
 
 		got := db.queryText(`SELECT string_agg(concat_ws(' ', key, completed, label, since IS NOT NULL, remaining > '50 minutes'), ', ')
 			FROM (` + strings.TrimRight(list, ";\n") + `) AS listed`)
-		if want := "order:42 f web-1 t t, order:43 t web-1 t t"; got != want {
+		if want := "shop:lock:order:42 f web-1 t t, shop:lock:order:42:paid t web-1 t t"; got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 
 		db.exec(free)
 		wantError(t, held.Extend(t.Context(), time.Hour), core.ErrLost)
-		if next := acquire(t, db.engine(), "order:42"); next.Fence() <= held.Fence() {
+		if next := acquire(t, db.engine(core.WithPrefix("shop:lock:")), "order:42"); next.Fence() <= held.Fence() {
 			t.Errorf("fencing token %d after %d", next.Fence(), held.Fence())
 		}
 	})
