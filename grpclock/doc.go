@@ -64,8 +64,10 @@
 //
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.
+// The tokens are in the metadata "latchkit-owner", up to 256 per call. Each must arrive within
+// 5 minutes, and at most 5 s after its lease's deadline.
 //
-// The [RPC guide] covers deadlines, replay, streams and owner tokens in full.
+// The [RPC guide] has examples of replay, streams and owner tokens.
 //
 // [RPC guide]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md
 package grpclock

@@ -26,6 +26,8 @@ type replyHeaderKey struct{}
 // If the handler replaces a value that header had before, a retry receives ALREADY_EXISTS. Outside
 // of a gRPC server, the values of a name that ends in "-bin" are base64, as they are on the wire, and
 // a replay has no trailers.
+//
+// An outer middleware must not write to header while the handler runs, even after its own timeout.
 func ContextWithReplyHeader(ctx context.Context, header ReplyHeader) context.Context {
 	return context.WithValue(ctx, replyHeaderKey{}, header)
 }

@@ -46,7 +46,8 @@
 // value of the "type" member.
 //
 // A client that leaves while it waits is logged with a bare 499. So that an HTTP/1 server notices
-// the disconnect, a body of known length up to [WithMaxBody] is read before the lock is taken.
+// the disconnect, a body of known length up to [WithMaxBody] is read before the lock is taken. If
+// it is not, as with "Expect: 100-continue", such a client stays in the queue until its wait ends.
 //
 // # Busy
 //

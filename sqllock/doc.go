@@ -25,6 +25,9 @@
 // pgx, and imports no driver. It uses one table, which the application creates with
 // [Dialect.Schema] and cleans with [Dialect.Sweep].
 //
+// SQLite needs a busy_timeout, or a duplicate fails instead of waiting. In MySQL, a gap lock can
+// make one key wait for another. The MySQL dialect is tested on MariaDB.
+//
 // # The guarantee
 //
 // A submission is committed exactly once, as long as the client retries and the record is kept.

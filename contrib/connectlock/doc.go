@@ -20,7 +20,9 @@
 // or [PerMethod] restricts it. Health checks and reflection run without a lock.
 //
 // The lock stops concurrent duplicates only. [WithReplay] also replays the first response to a retry,
-// and [WithCooldown] rejects a repetition for a while.
+// and [WithCooldown] rejects a repetition for a while. With WithReplay, an outer interceptor must
+// read the response with Any, and must not write to the CallInfo while the handler runs, even after
+// its own timeout.
 //
 // The handler runs under the lease's context, which ends if the lease is lost. core.FromContext
 // returns the lease. It is released when the handler returns or panics, and not when the client
@@ -57,8 +59,10 @@
 //
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.
+// The tokens are in the header "latchkit-owner", up to 256 per call. Each must arrive within
+// 5 minutes, and at most 5 s after its lease's deadline.
 //
-// The [RPC guide] covers statuses, deadlines, replay, streams and owner tokens in full.
+// The [RPC guide] lists the statuses, and has examples of replay, streams and owner tokens.
 //
 // [RPC guide]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md
 package connectlock
