@@ -118,10 +118,16 @@ func TestWithReplicas_TooFew(t *testing.T) {
 		for _, s := range servers[1:] {
 			must(t, s.Client().Do(ctx, "REPLICAOF", "127.0.0.1", servers[0].Port()).Err())
 		}
+
+		// A new replica gets no writes for up to a second, but already satisfies a WAIT that follows none.
+		conn := master.Conn()
+		defer conn.Close()
 		eventually(t, 10*time.Second, "two replicas", func() bool {
-			n, err := master.Wait(ctx, 2, 100*time.Millisecond).Result()
-			return err == nil && n == 2 && strings.Contains(master.Info(ctx, "replication").Val(), "connected_slaves:2")
+			must(t, conn.Incr(ctx, "probe").Err())
+			n, err := conn.Wait(ctx, 2, 100*time.Millisecond).Result()
+			return err == nil && n == 2
 		})
+
 		locks := newLocks(t, core.Redis(servers[0].Client()))
 		release(t, acquire(t, locks, "k", core.WithReplicas(2, time.Second)))
 		servers[1].Pause()

@@ -89,7 +89,13 @@ func testExclusion(t *testing.T, redis *redistest.Server) {
 		blocks.Store(true)
 		results := make(chan result, 1)
 		go func() { results <- first.unary(t.Context(), holder) }()
-		await(t, started)
+		select {
+		case <-started:
+		case got := <-results:
+			t.Fatalf("%s: the call ended before its handler ran: %+v", holder, got)
+		case <-time.After(waitTimeout):
+			t.Fatalf("%s: the handler has not started", holder)
+		}
 
 		for name, second := range clients {
 			for _, got := range []result{second.unary(t.Context(), holder), second.stream(t.Context(), holder)} {
