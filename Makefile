@@ -86,6 +86,7 @@ test-extras: servers ## Run the tests that need Prometheus' promtool or libfaket
 	internal/tools/install-extras.sh promtool faketime
 	LATCHKIT_REQUIRE_PROMTOOL=1 go test -vet=off -count=1 ./tests/otellock
 	LATCHKIT_REQUIRE_FAKETIME=1 go test -vet=off -count=1 ./internal/testutil/redistest ./core/internal/redisstore
+	LATCHKIT_REQUIRE_FAKETIME=1 go test -vet=off -count=1 ./tests/chaos -run '^TestChaos$$/^(redis|redlock)$$/^(forget|clock-ahead)$$'
 
 # go test hides the output of a package that passes, including its reasons for skipping.
 .PHONY: test-repo

@@ -3,8 +3,8 @@
 // its files, evicts keys, refuses writes or fails over. The package has only tests. Faults that can
 // be simulated are in core/internal/sim.
 //
-//	go test ./tests/chaos                    each fault once
-//	go test ./tests/chaos -run /aof -v       one fault
+//	make quick PKG=tests/chaos               each fault once; make test-extras has those that fake a clock
+//	make quick PKG=tests/chaos RUN=//aof     one fault
 //	make chaos CHAOS=10m SEED=7              random faults for 10 minutes, with seed 7
 //
 // scenarios_test.go lists the faults and what each must guarantee. The seed fixes the random

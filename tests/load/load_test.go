@@ -1,7 +1,7 @@
 // Package load drives one process and its server to the numbers that a large service reaches.
 //
-//	go test ./tests/load       a few seconds
-//	make soak SOAK=5m          100,000 leases for five minutes, and millions of locks beside them
+//	make quick PKG=tests/load    a few seconds
+//	make soak SOAK=5m            100,000 leases for five minutes, and millions of locks beside them
 package load
 
 import (
