@@ -34,7 +34,7 @@ func serveFiber(t *testing.T, app *fiber.App) webClient {
 	wantError(t, err, nil)
 	go app.Listener(listener, fiber.ListenConfig{DisableStartupMessage: true})
 	t.Cleanup(func() { wantError(t, app.Shutdown(), nil) })
-	return webClient{t, "http://" + listener.Addr().String()}
+	return webClient{t: t, url: "http://" + listener.Addr().String()}
 }
 
 func TestFiber_Handler(t *testing.T) {

@@ -80,6 +80,7 @@ func TestMiddlewareOrder_WorkAfterTheResponse(t *testing.T) {
 
 	finish, ended := make(chan struct{}), make(chan error)
 	work = func(ctx context.Context) error { <-finish; ended <- ctx.Err(); return nil }
+	client.keepsAlive = true // the redelivery must not queue behind the work on the same connection
 	wantEqual(t, "the response", client.do(http.MethodPost, "/events/e1", "state=paid").body, "success")
 	wantEqual(t, "a redelivery meanwhile", client.do(http.MethodPost, "/events/e1", "state=paid").status, http.StatusConflict)
 	close(finish)

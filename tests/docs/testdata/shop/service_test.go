@@ -79,8 +79,9 @@ func redisForOwnEngine(t *testing.T) redis.UniversalClient {
 
 // webClient sends requests to a service through a socket.
 type webClient struct {
-	t   *testing.T
-	url string
+	t          *testing.T
+	url        string
+	keepsAlive bool
 }
 
 type webResponse struct {
@@ -92,18 +93,21 @@ type webResponse struct {
 func serveWeb(t *testing.T, h http.Handler) webClient {
 	server := httptest.NewServer(h)
 	t.Cleanup(server.Close)
-	return webClient{t, server.URL}
+	return webClient{t: t, url: server.URL}
 }
 
 // do sends a request from the user ada, with a form unless body is empty. header alternates names and
 // values. It may be called from any goroutine.
 func (c webClient) do(method, path, body string, header ...string) webResponse {
-	req, err := http.NewRequestWithContext(c.t.Context(), method, c.url+path, strings.NewReader(body))
+	ctx, cancel := context.WithTimeout(c.t.Context(), 30*time.Second)
+	defer cancel()
+
+	req, err := http.NewRequestWithContext(ctx, method, c.url+path, strings.NewReader(body))
 	if err != nil {
 		c.t.Error(err)
 		return webResponse{}
 	}
-	req.Close = true
+	req.Close = !c.keepsAlive
 	req.Header.Set("User", "ada")
 	if body != "" {
 		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
