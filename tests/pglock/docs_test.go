@@ -73,7 +73,7 @@ func TestPage_SQL(t *testing.T) {
 		db.exec(`INSERT INTO latchkit_locks VALUES ('old', '{}', 1, NULL, NULL, '2001-01-01')`)
 		db.exec(`INSERT INTO latchkit_locks VALUES ('shop:lock:order:42:expired', jsonb_build_object('owner', jsonb_build_object('until', now())), 1, NULL, NULL, now())`)
 
-		locks := db.with("user=" + role).engine(core.WithPrefix("shop:lock:"), core.WithLabel("web-1"))
+		locks := db.with("user="+role).engine(core.WithPrefix("shop:lock:"), core.WithLabel("web-1"))
 		held := acquire(t, locks, "order:42")
 		must(t, acquire(t, locks, "order:42:paid").Complete(t.Context(), []byte("receipt"), time.Hour))
 		must(t, acquire(t, locks, "order:42:released").Release(t.Context()))
