@@ -89,7 +89,7 @@ func TestSweep_DeletesOnlyEndedRows(t *testing.T) {
 // The test is not parallel, because it captures the default logger.
 func TestSweep_FailureIsLoggedOnce(t *testing.T) {
 	sqltest.Require(t, "postgres")
-	server, err := sharedPostgres()
+	server, err := sqltest.SharedPostgres()
 	must(t, err)
 	db := newDatabase(t, server, clients[0])
 	role := db.newRole()

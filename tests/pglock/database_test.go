@@ -63,7 +63,7 @@ func runOnServers(t *testing.T, test func(t *testing.T, db *database), servers .
 				sqltest.Require(t, server)
 				t.Parallel()
 
-				postgres, err := sharedPostgres()
+				postgres, err := sqltest.SharedPostgres()
 				must(t, err)
 				if server == "pgbouncer" {
 					test(t, newPooledDatabase(t, postgres, c))
@@ -100,7 +100,7 @@ func newDatabase(t *testing.T, server *sqltest.Server, c client) *database {
 // newPooledDatabase creates the table in a new database, because PgBouncer drops the search path.
 func newPooledDatabase(t *testing.T, postgres *sqltest.Server, c client) *database {
 	t.Helper()
-	pgbouncer, err := sharedPgBouncer()
+	pgbouncer, err := sqltest.SharedPgBouncer()
 	must(t, err)
 
 	direct := newDatabase(t, postgres, c)

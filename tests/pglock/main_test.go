@@ -9,39 +9,11 @@ package pglock_test
 import (
 	"errors"
 	"flag"
-	"fmt"
-	"os"
 	"sync"
 	"testing"
-	"time"
 
-	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 )
-
-// These servers are started on first use, and shared by the tests that do not stop them.
-var (
-	sharedPostgres  = startOnce(func() (*sqltest.Server, error) { return sqltest.StartPostgres(sqltest.PostgresOptions{}) })
-	sharedPgBouncer = startOnce(func() (*sqltest.Server, error) {
-		postgres, err := sharedPostgres()
-		if err != nil {
-			return nil, err
-		}
-		return sqltest.StartPgBouncer(postgres)
-	})
-
-	startedServers = make(chan *sqltest.Server, 2)
-)
-
-func startOnce(start func() (*sqltest.Server, error)) func() (*sqltest.Server, error) {
-	return sync.OnceValues(func() (*sqltest.Server, error) {
-		server, err := start()
-		if err == nil {
-			startedServers <- server
-		}
-		return server, err
-	})
-}
 
 func TestMain(m *testing.M) {
 	workIfChild()
@@ -49,19 +21,7 @@ func TestMain(m *testing.M) {
 	// The tests mostly wait, and a server has only 200 connections. The command line overrides this.
 	flag.Set("test.parallel", "8")
 
-	code := m.Run()
-	close(startedServers)
-	for server := range startedServers {
-		server.Stop()
-	}
-
-	if code == 0 {
-		if left := leakcheck.Wait(20 * time.Second); left != "" {
-			fmt.Fprintf(os.Stderr, "goroutines are left after the tests:\n\n%s\n", left)
-			code = 1
-		}
-	}
-	os.Exit(code)
+	sqltest.Main(m)
 }
 
 func must(t *testing.T, err error) {

@@ -98,21 +98,21 @@ func newDatabase(t *testing.T, engine string) *database {
 
 	switch engine {
 	case "postgres":
-		db.server = requireServer(t, startPostgres)
+		db.server = requireServer(t, sqltest.SharedPostgres)
 		db.dsn = func(socket string) string {
 			return postgresDSN(socket, "dbname=postgres search_path="+name+" application_name="+name)
 		}
 		execAlone(t, "pgx", db.dsn(db.server.Socket()), "CREATE SCHEMA "+name)
 	case "pgbouncer":
 		// PgBouncer passes on neither search_path nor, before 1.21, prepared statements.
-		db.server = requireServer(t, startPgBouncer)
+		db.server = requireServer(t, sqltest.SharedPgBouncer)
 		db.dsn = func(socket string) string {
 			return postgresDSN(socket, "default_query_exec_mode=exec dbname="+name+" application_name="+name)
 		}
-		execAlone(t, "pgx", postgresDSN(requireServer(t, startPostgres).Socket(), "dbname=postgres"), "CREATE DATABASE "+name)
+		execAlone(t, "pgx", postgresDSN(requireServer(t, sqltest.SharedPostgres).Socket(), "dbname=postgres"), "CREATE DATABASE "+name)
 	case "mariadb":
 		// clientFoundRows changes the count of affected rows, on which nothing may depend.
-		db.server, db.dialect, db.driver = requireServer(t, startMariaDB), sqllock.MySQL, "mysql"
+		db.server, db.dialect, db.driver = requireServer(t, sqltest.SharedMariaDB), sqllock.MySQL, "mysql"
 		db.dsn = func(socket string) string { return "root@unix(" + socket + ")/" + name + "?clientFoundRows=true" }
 		execAlone(t, "mysql", "root@unix("+db.server.Socket()+")/", "CREATE DATABASE "+name)
 	case "sqlite":

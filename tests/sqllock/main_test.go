@@ -8,58 +8,16 @@ package sqllock_test
 
 import (
 	"errors"
-	"fmt"
-	"os"
 	"slices"
 	"sync"
 	"testing"
-	"time"
 
-	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 )
 
-// The servers are started on first use and shared by all tests.
-var (
-	startPostgres  = startOnce(func() (*sqltest.Server, error) { return sqltest.StartPostgres(sqltest.PostgresOptions{}) })
-	startMariaDB   = startOnce(sqltest.StartMariaDB)
-	startPgBouncer = startOnce(func() (*sqltest.Server, error) {
-		postgres, err := startPostgres()
-		if err != nil {
-			return nil, err
-		}
-		return sqltest.StartPgBouncer(postgres)
-	})
-
-	startedServers = make(chan *sqltest.Server, 3)
-)
-
-func startOnce(start func() (*sqltest.Server, error)) func() (*sqltest.Server, error) {
-	return sync.OnceValues(func() (*sqltest.Server, error) {
-		server, err := start()
-		if err == nil {
-			startedServers <- server
-		}
-		return server, err
-	})
-}
-
 func TestMain(m *testing.M) {
 	serveIfChild()
-
-	code := m.Run()
-	close(startedServers)
-	for server := range startedServers {
-		server.Stop()
-	}
-
-	if code == 0 {
-		if left := leakcheck.Wait(10 * time.Second); left != "" {
-			fmt.Fprintf(os.Stderr, "goroutines are left after the tests:\n\n%s\n", left)
-			code = 1
-		}
-	}
-	os.Exit(code)
+	sqltest.Main(m)
 }
 
 // databaseNames returns the databases to test on.

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
@@ -125,7 +126,7 @@ func runStorm(t *testing.T, db *database, protection string) (receipts []string)
 		func() {
 			server := db.server
 			if db.engine == "pgbouncer" {
-				server = requireServer(t, startPostgres)
+				server = requireServer(t, sqltest.SharedPostgres)
 			}
 			must(t, server.Crash())
 		},

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 )
 
@@ -32,8 +33,10 @@ type PostgresOptions struct {
 }
 
 // StartPostgres starts an empty PostgreSQL. The user postgres needs no password.
-func StartPostgres(opts PostgresOptions) (*Server, error) {
-	s, programs, err := newPostgres(opts)
+func StartPostgres(opts PostgresOptions) (*Server, error) { return startPostgres(opts) }
+
+func startPostgres(opts PostgresOptions, settings ...string) (*Server, error) {
+	s, programs, err := newPostgres(opts, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -48,8 +51,10 @@ func StartPostgres(opts PostgresOptions) (*Server, error) {
 
 // StartPostgresStandby starts a read-only copy of primary, which must have no TCP port. It is
 // asynchronous until the primary sets synchronous_standby_names, and pg_promote() promotes it.
-func StartPostgresStandby(primary *Server) (*Server, error) {
-	s, programs, err := newPostgres(PostgresOptions{})
+func StartPostgresStandby(primary *Server) (*Server, error) { return startPostgresStandby(primary) }
+
+func startPostgresStandby(primary *Server, settings ...string) (*Server, error) {
+	s, programs, err := newPostgres(PostgresOptions{}, settings)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +64,9 @@ func StartPostgresStandby(primary *Server) (*Server, error) {
 		"--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"))
 }
 
-// newPostgres returns a PostgreSQL that has no data yet, and the folder of its programs.
-func newPostgres(opts PostgresOptions) (s *Server, programs string, err error) {
+// newPostgres returns a PostgreSQL that has no data yet, and the folder of its programs. Each
+// setting has the form name=value.
+func newPostgres(opts PostgresOptions, settings []string) (s *Server, programs string, err error) {
 	initdb, err := findProgram("initdb",
 		"/usr/lib/postgresql/*/bin", "/opt/homebrew/opt/postgresql*/bin", "/usr/local/opt/postgresql*/bin")
 	if err != nil {
@@ -82,7 +88,20 @@ func newPostgres(opts PostgresOptions) (s *Server, programs string, err error) {
 		"-c", "listen_addresses=" + listen, "-c", "fsync=" + strconv.FormatBool(opts.Fsync),
 		"-c", "max_connections=200", "-c", "jit=off",
 	}
+	for _, setting := range settings {
+		s.argv = append(s.argv, "-c", setting)
+	}
 	return s, programs, nil
+}
+
+// psql runs query at a socket with the psql that belongs to this PostgreSQL, and returns the rows.
+func (s *Server) psql(socket, query string) (string, error) {
+	program := filepath.Join(filepath.Dir(s.argv[0]), "psql")
+	out, err := s.command(program, "-XAtq", "-h", filepath.Dir(socket), "-U", "postgres", "-c", query).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("psql: %s: %w:\n%s", query, err, out)
+	}
+	return strings.TrimSpace(string(out)), nil
 }
 
 func (s *Server) postgresData() string { return filepath.Join(s.dir, "data") }
