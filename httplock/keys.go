@@ -45,7 +45,13 @@ func Form(name string) KeyFunc { return web.Keyed(name, web.Form(name)) }
 func JSON(path string) KeyFunc { return web.Keyed(path, web.JSON(path)) }
 
 // BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.
-// The handler can still read the whole body. See [WithMaxBody].
+// A multipart boundary is left out, because each click has a new one. The handler can still read the
+// whole body. See [WithMaxBody].
+//
+// The key contains neither the user nor the path, so join the user and the route's parameters.
+// Otherwise the same review of tickets 1 and 2 counts as a duplicate:
+//
+//	By(Join(user, Param("id"), BodyHash()), WithCooldown(10*time.Second))
 func BodyHash() KeyFunc { return web.Keyed("body", web.BodyHash) }
 
 // JSONHash is like [BodyHash] for a JSON body, but ignores member order, white space and string

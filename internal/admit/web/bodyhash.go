@@ -5,18 +5,22 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/http"
+	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/extract"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
-// BodyHash returns the SHA-256 of the body. If an outer middleware has consumed the body by parsing
-// it as a form, the form stands for it.
+// BodyHash returns the SHA-256 of the body, without the boundary if it is multipart. If an outer
+// middleware has consumed the body by parsing it as a form, the form stands for it.
 func BodyHash(r *http.Request) (string, error) {
 	body, err := reqbody.Bytes(r)
-	if errors.Is(err, reqbody.ErrConsumed) && extract.IsFormParsed(r) {
+	switch {
+	case errors.Is(err, reqbody.ErrConsumed) && extract.IsFormParsed(r):
 		body, err = encodeParsedForm(r)
+	case strings.HasPrefix(strings.ToLower(reqbody.MediaType(r)), "multipart/"):
+		body = withoutBoundary(r, body)
 	}
 	if err != nil {
 		return "", err

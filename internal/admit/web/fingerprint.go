@@ -41,16 +41,11 @@ func defaultFingerprint(r *http.Request) (string, error) {
 		return "", err
 	}
 
-	// A client that sends a multipart form again picks a new boundary.
-	if _, params, err := mime.ParseMediaType(r.Header.Get("Content-Type")); err == nil && params["boundary"] != "" {
-		body = bytes.ReplaceAll(body, []byte("--"+params["boundary"]), []byte("--"))
-	}
-
 	files, err := hashFiles(r.MultipartForm)
 	if err != nil {
 		return "", &admit.KeyError{Reason: admit.Misuse, Text: "an uploaded file cannot be read for the fingerprint", Cause: err}
 	}
-	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(r.URL.RawQuery), body, []byte(r.PostForm.Encode())}
+	parts := [][]byte{[]byte(r.Method), []byte(r.URL.Path), []byte(r.URL.RawQuery), withoutBoundary(r, body), []byte(r.PostForm.Encode())}
 	parts = append(parts, files...)
 
 	// Behind http.StripPrefix two services can have the same paths.
@@ -69,6 +64,16 @@ func customFingerprint(r *http.Request, x RequestReader) (string, error) {
 		return "", admit.Missing("the fingerprint of the request")
 	}
 	return admit.Fingerprint([]byte("custom"), []byte(r.Method), []byte(r.URL.Path), []byte(sentPath(r)), []byte(value)), nil
+}
+
+// withoutBoundary returns body without the boundary that the Content-Type of r names, because a client
+// that sends a multipart form again picks a new one. It does not modify body.
+func withoutBoundary(r *http.Request, body []byte) []byte {
+	_, params, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
+	if err != nil || params["boundary"] == "" {
+		return body
+	}
+	return bytes.ReplaceAll(body, []byte("--"+params["boundary"]), []byte("--"))
 }
 
 // sentPath returns the path that the client sent, before http.StripPrefix shortened it.

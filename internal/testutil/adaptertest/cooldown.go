@@ -22,6 +22,8 @@ var CooldownCases = Feature{
 	},
 	http: []httpCase{
 		{"a cooldown around a router", cooldownAroundARouter},
+		{"two clicks on a multipart form", cooldownOfMultipartForm},
+		{"one body for two resources", cooldownOfBodyAndParam},
 	},
 }
 
