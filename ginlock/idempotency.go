@@ -23,7 +23,7 @@ import (
 // runs after the replay, so a retry gets the stored response without it.
 //
 // Unlike [By], it also covers the engine's NoRoute handlers, such as a proxy. There a request without a
-// usable key passes instead of being rejected.
+// usable key, or with a body that is too large for the fingerprint, passes instead of being rejected.
 //
 // It panics if user is nil or keep is out of range.
 func Idempotency(user KeyFunc, keep time.Duration, opts ...Option) gin.HandlerFunc {

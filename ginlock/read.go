@@ -42,6 +42,17 @@ func (x *exchange) FingerprintValue() (string, error) {
 	return value, err
 }
 
+// PassesDespite lets a request without a route pass if the fingerprint needs a body that cannot be
+// buffered, such as a large upload. A programming error is still reported.
+func (x *exchange) PassesDespite(err error) bool {
+	if x.hasRoute {
+		return false
+	}
+
+	var keyErr *admit.KeyError
+	return errors.As(err, &keyErr) && keyErr.Reason != admit.Misuse
+}
+
 // bufferBody keeps the body readable for the default fingerprint.
 func bufferBody(c *gin.Context) error {
 	if err := restoreBody(c); err != nil {

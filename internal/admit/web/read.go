@@ -35,6 +35,13 @@ type bodyLimitDetector interface {
 	IsBodyLimitError(err error) bool
 }
 
+// lenientReader is implemented by a RequestReader that lets some requests pass without a lock instead
+// of rejecting them.
+type lenientReader interface {
+	// PassesDespite reports whether the request passes although reading it has returned err.
+	PassesDespite(err error) bool
+}
+
 // readRequest reads the key and the fingerprint of r, and reserves the body's share of the budget in
 // res. The caller must release res when the request has finished waiting, also after an error.
 func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader, res *reqbody.Reservation) (admit.Request, error) {
@@ -47,6 +54,9 @@ func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x Request
 	defer reqbody.LeaveScope(r)
 
 	request, err := s.identify(r, x, enterScope)
+	if lenient, ok := x.(lenientReader); ok && err != nil && lenient.PassesDespite(err) {
+		return request, admit.ErrNoKey
+	}
 	if err != nil || request.Key == "" || r.Body == nil {
 		return request, recognizeBodyLimit(x, err)
 	}
