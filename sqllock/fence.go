@@ -26,7 +26,8 @@ const fenceKeep = 31 * 24 * time.Hour
 //
 // The row is named by the lease's key without the prefix of its [core.Locks], so pass the lease on
 // the resource that the transaction changes. [core.FromContext] returns the innermost lease: if that
-// is the one on an idempotency key, Fence succeeds and protects nothing.
+// is the one on an idempotency key, Fence succeeds and protects nothing. It then logs a warning, once
+// for each middleware.
 //
 // lease may be nil if the innermost middleware around ctx let the request through without a lock.
 // If the request had no optional key, Fence does nothing. If it failed open, Fence locks the row of
@@ -41,6 +42,8 @@ const fenceKeep = 31 * 24 * time.Hour
 //     backend issues no tokens.
 func Fence(ctx context.Context, tx Tx, lease *core.Lease) error {
 	return tx.run(ctx, func(stmts *statements) error {
+		admit.WarnIfFencesSubmission(ctx, lease)
+
 		missedKey, isBypassed := admit.BypassOf(ctx)
 		if lease != nil || !isBypassed {
 			if err := recordToken(ctx, tx.conn, stmts, lease); err != nil {

@@ -39,6 +39,8 @@ type Guard struct {
 
 	failedOpen *outageCounter // nil without EnableFailOpen
 	keyErrors  outageCounter  // of the user's own key functions
+
+	hasWarnedOfFence bool // see WarnIfFencesSubmission; guarded by countersMu
 }
 
 // Request is what a Guard needs to know about a request.
