@@ -16,18 +16,18 @@ func TestImportsPointDown(t *testing.T) {
 		t.Fatal(stores, err)
 	}
 	allowed := map[string][]string{
-		".":      {module + "core/driver", module + "core/internal/", module + "internal/jsonvalue", module + "internal/keptkey", module + "internal/plain", module + "internal/usercode", module + "internal/stack", "github.com/redis/go-redis/v9"},
+		".":      {module + "core/driver", module + "core/internal/", module + "internal/errcause", module + "internal/jsonvalue", module + "internal/keptkey", module + "internal/plain", module + "internal/usercode", module + "internal/stack", "github.com/redis/go-redis/v9"},
 		"driver": {module + "internal/plain"},
 	}
 	for _, store := range stores {
 		if store != "internal/sim" { // which tests all of them together
-			allowed[store] = []string{module + "core/driver", module + "core/internal/redisstore", module + "core/internal/schedule", module + "internal/stack", "github.com/redis/go-redis/v9"}
+			allowed[store] = []string{module + "core/driver", module + "core/internal/redisstore", module + "core/internal/schedule", module + "internal/errcause", module + "internal/stack", "github.com/redis/go-redis/v9"}
 		}
 	}
 
 	// The lock protocol imports the transport, and no other backend does.
 	allowed["internal/redisstore"] = []string{module + "core/driver", module + "core/internal/redisconn", "github.com/redis/go-redis/v9"}
-	allowed["internal/redisconn"] = []string{module + "core/driver", "github.com/redis/go-redis/v9"}
+	allowed["internal/redisconn"] = []string{module + "core/driver", module + "internal/errcause", "github.com/redis/go-redis/v9"}
 
 	for dir, paths := range allowed {
 		pkg, err := build.ImportDir(dir, 0)

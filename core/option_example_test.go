@@ -96,6 +96,13 @@ func ExampleWithLabel() {
 	// Output: checkout in rack 7
 }
 
+// Spans then show which kind of lock it was, without the key.
+func ExampleWithName() {
+	locks, ctx := newLocal(), context.Background()
+	fmt.Println(core.Do(ctx, locks, "order:42", func(context.Context) error { return nil }, core.WithName("order")))
+	// Output: <nil>
+}
+
 func ExampleWithTracer() {
 	locks, err := core.New(core.Local(), core.WithTracer(nil)) // otellock.New() for spans and metrics
 	if err != nil {

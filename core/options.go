@@ -57,6 +57,7 @@ type settings struct {
 	asyncRelease bool
 	maxHold      time.Duration
 	tracer       Tracer
+	name         string          // not in Hold, because holds that differ are not handed off
 	logger       *slog.Logger    // nil means slog.Default
 	closing      <-chan struct{} // the engine's; see watchClose
 	err          error           // the error of the first invalid option
@@ -194,6 +195,14 @@ func WithLabel(label string) Option {
 		s.Label = label
 	}
 }
+
+// WithName tells the [Tracer] what kind of lock this is, such as "order" for the key "order:42". The
+// name is not stored, and does not affect who gets the lock. Use a constant and never a part of the
+// key, because names appear on spans and may become metric labels.
+//
+// The default is none, also for [Do], [Once] and [Lead]. A middleware names its locks after its key
+// function, which overrides a name that was passed to [New].
+func WithName(name string) Option { return func(s *settings) { s.name = name } }
 
 // WithFingerprint identifies the work, for example by a hash of the request, in at most 128 bytes.
 // A caller that finds the key held or completed under a different fingerprint fails at once, with

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/errcause"
 )
 
 // A waiter may have to give up without a reply of its own, because it slept in the local queue or
@@ -17,7 +18,7 @@ import (
 const replyTimeout = 100 * time.Millisecond
 
 // errNoReply is no evidence of an outage: the call that is in flight may still be granted.
-var errNoReply = fmt.Errorf("%w: it has not replied yet", driver.ErrInconclusive)
+var errNoReply = errcause.NoReply.Mark(fmt.Errorf("%w: it has not replied yet", driver.ErrInconclusive))
 
 // obstacleLocked returns the reason why the waiter does not have the key. It is the only place that
 // decides between "busy" and "unavailable" without a reply. It returns:

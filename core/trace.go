@@ -69,6 +69,7 @@ type ClockTracer interface {
 type AcquireStart struct {
 	Backend string
 	Key     string // as passed to Acquire, without the prefix
+	Name    string // from WithName, or ""
 	Kind    Kind
 	Fair    bool
 	TTL     time.Duration
@@ -97,6 +98,7 @@ type AcquireEnd struct {
 	Err      error
 	Lease    *Lease        // nil unless acquired
 	Reentry  bool          // the context already held the key
+	Joined   bool          // it joined an exported hold; unlike a reentry, that starts a hold
 	HandOff  bool          // handed off inside the process, without a backend call
 	Attempts int           // number of backend calls
 	Waited   time.Duration // total duration of the Acquire
@@ -116,6 +118,7 @@ type AcquireEnd struct {
 type HoldStart struct {
 	Backend  string
 	Key      string
+	Name     string
 	Kind     Kind
 	Degraded bool // granted by a fallback, without the backend
 
@@ -141,6 +144,7 @@ type HoldEnd struct {
 type ReleaseStart struct {
 	Backend string
 	Key     string
+	Name    string
 	Kind    Kind
 	Mark    any
 
@@ -153,16 +157,19 @@ type ReleaseEnd struct {
 	ReleaseStart
 	HandOff bool
 	Err     error
+	Reason  string // as in [LostLease] if the hold was lost, and otherwise ""
 }
 
 // Renewal describes an automatic renewal.
 type Renewal struct {
 	Backend string
 	Key     string
+	Name    string
 	Kind    Kind
 	Mark    any
 	TTL     time.Duration
 	Slack   time.Duration // what was left of the lease when the reply arrived
 	Took    time.Duration
-	Err     error // nil if the lease was renewed
+	Err     error  // nil if the lease was renewed
+	Reason  string // as in [LostLease] if the hold was lost, and otherwise ""
 }

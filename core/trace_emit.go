@@ -41,6 +41,7 @@ type holdTrace struct {
 	mark       any
 	announced  bool     // HoldStart and AcquireEnd have been called
 	pendingEnd *HoldEnd // the hold ended before that
+	lossReason string   // "" unless the hold was lost
 }
 
 func (w *waiter) traceAcquireStart() {
@@ -52,6 +53,7 @@ func (w *waiter) traceAcquireStart() {
 	w.trace.start = AcquireStart{
 		Backend: w.locks.backendName,
 		Key:     w.Key.Name,
+		Name:    w.name,
 		Kind:    w.Kind,
 		Fair:    w.Fair,
 		TTL:     w.TTL,
@@ -92,6 +94,7 @@ func (w *waiter) traceAcquireEnd(lease *Lease, err error) {
 		Err:          err,
 		Lease:        lease,
 		Reentry:      t.reentered,
+		Joined:       t.hold != nil && w.Join != "" && !w.Resumed,
 		HandOff:      t.handedOff,
 		Attempts:     w.attempts,
 		Waited:       time.Since(w.arrived),
@@ -241,7 +244,7 @@ func (w *waiter) traceSleepEnd(began time.Time) {
 func (h *hold) traceBeginLocked(w *waiter) {
 	h.trace = nil
 	if w.tracer != nil {
-		h.trace = &holdTrace{tracer: w.tracer, start: h.startEventLocked()}
+		h.trace = &holdTrace{tracer: w.tracer, start: h.startEventLocked(w.name)}
 		w.trace.hold = h.trace
 
 		// Waiters that queued behind an attempt that succeeded at once have seen no refusal.
@@ -251,10 +254,11 @@ func (h *hold) traceBeginLocked(w *waiter) {
 	}
 }
 
-func (h *hold) startEventLocked() HoldStart {
+func (h *hold) startEventLocked(name string) HoldStart {
 	return HoldStart{
 		Backend:        h.key.locks.backendName,
 		Key:            h.Key.Name,
+		Name:           name,
 		Kind:           h.Kind,
 		Degraded:       h.grant.Degraded != "",
 		DegradedReason: h.grant.Degraded,
@@ -267,7 +271,8 @@ func (h *hold) traceEndLocked(cause error, reason string) {
 		return
 	}
 
-	event := HoldEnd{HoldStart: h.startEventLocked(), Held: time.Since(h.began), Cause: cause, Reason: reason}
+	t.lossReason = reason
+	event := HoldEnd{HoldStart: h.startEventLocked(t.start.Name), Held: time.Since(h.began), Cause: cause, Reason: reason}
 	if t.announced {
 		h.key.locks.notifyHoldEndLocked(t, event)
 	} else {
@@ -283,9 +288,9 @@ func (locks *Locks) notifyHoldEndLocked(t *holdTrace, event HoldEnd) {
 
 // releaseSpan encloses a traced Release.
 type releaseSpan struct {
-	locks  *Locks
-	tracer Tracer
-	event  ReleaseStart
+	locks *Locks
+	hold  *holdTrace
+	event ReleaseStart
 }
 
 // releaseSpanLocked returns a span if there is a Tracer and releasing l would end its hold or find
@@ -299,13 +304,13 @@ func (l *Lease) releaseSpanLocked() *releaseSpan {
 		return nil
 	}
 
-	event := ReleaseStart{Backend: l.locks.backendName, Key: h.Key.Name, Kind: h.Kind, Mark: h.trace.mark}
-	return &releaseSpan{locks: l.locks, tracer: h.trace.tracer, event: event}
+	event := ReleaseStart{Backend: l.locks.backendName, Key: h.Key.Name, Name: h.trace.start.Name, Kind: h.Kind, Mark: h.trace.mark}
+	return &releaseSpan{locks: l.locks, hold: h.trace, event: event}
 }
 
 func (s *releaseSpan) start(ctx context.Context) context.Context {
 	s.locks.guard.Call("Tracer.ReleaseStart", func() {
-		if traced := s.tracer.ReleaseStart(ctx, s.event); traced != nil {
+		if traced := s.hold.tracer.ReleaseStart(ctx, s.event); traced != nil {
 			ctx = traced
 		}
 	})
@@ -313,9 +318,13 @@ func (s *releaseSpan) start(ctx context.Context) context.Context {
 }
 
 func (s *releaseSpan) end(ctx context.Context, handedOff bool, err error) {
-	s.locks.guard.Call("Tracer.ReleaseEnd", func() {
-		s.tracer.ReleaseEnd(ctx, ReleaseEnd{ReleaseStart: s.event, HandOff: handedOff, Err: err})
-	})
+	event := ReleaseEnd{ReleaseStart: s.event, HandOff: handedOff, Err: err}
+	if err != nil {
+		s.locks.mu.Lock()
+		event.Reason = s.hold.lossReason
+		s.locks.unlock()
+	}
+	s.locks.guard.Call("Tracer.ReleaseEnd", func() { s.hold.tracer.ReleaseEnd(ctx, event) })
 }
 
 // traceRenewalLocked reports a renewal without which the hold would have ended at oldDeadline.
@@ -328,12 +337,14 @@ func (h *hold) traceRenewalLocked(sent, oldDeadline time.Time, err error) {
 	event := Renewal{
 		Backend: h.key.locks.backendName,
 		Key:     h.Key.Name,
+		Name:    t.start.Name,
 		Kind:    h.Kind,
 		Mark:    t.mark,
 		TTL:     h.TTL,
 		Slack:   time.Until(oldDeadline),
 		Took:    time.Since(sent),
 		Err:     err,
+		Reason:  t.lossReason,
 	}
 	h.key.locks.notifyLocked("Tracer.Renewed", func() { t.tracer.Renewed(event) })
 }

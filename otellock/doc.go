@@ -12,7 +12,7 @@
 //	lock.renew     a failed renewal; linked to its lock.acquire
 //
 // These attributes are set at the start, where samplers see them: latchkit.backend, latchkit.kind,
-// latchkit.name (see [WithName]) and latchkit.key (see [WithKeyAttribute]). An acquire also has
+// latchkit.name (see below) and latchkit.key (see [WithKeyAttribute]). An acquire also has
 // latchkit.ttl, and latchkit.fair if true. It ends with:
 //
 //	latchkit.outcome         acquired, contended, timeout, canceled, error, or replayed if the
@@ -24,13 +24,17 @@
 //	latchkit.waited_holder   for a holder in another process
 //	latchkit.max_wait        the value of core.WithWait, unless it is 0 or core.Forever
 //	latchkit.fence           the fencing token, if acquired; 0 if degraded
-//	latchkit.degraded, latchkit.handoff, latchkit.reentry, latchkit.completed   each if true
+//	latchkit.degraded        true if a fallback granted the lock without the backend
+//	latchkit.handoff         true if the previous holder in this process passed the lock on
+//	latchkit.reentry         true if the caller already held the key, or joined its caller's lock
+//	latchkit.completed       true if the key was refused because its work is done
+//	latchkit.mismatch        true if it was refused because that work has another fingerprint
 //	latchkit.resumed         true for a call of Resume, also a failed one
 //	error.type               the class of the error, such as unavailable or lost
 //
 // A renewal ends with latchkit.ttl and latchkit.slack, the time left on the lease. A release ends
-// with latchkit.handoff and latchkit.transferred (by Transfer), each if true. Durations are in
-// seconds.
+// with latchkit.handoff and latchkit.transferred (by Transfer), each if true. If the lock was lost,
+// both have latchkit.reason, such as deleted or expired. Durations are in seconds.
 //
 // The events latchkit.wait.start and latchkit.wait.end enclose the wait for another holder. A link
 // has the attribute latchkit.link: acquire on a release or renewal, and holder on an acquire that
@@ -38,11 +42,23 @@
 //
 // The status of a span is Error if the backend failed or the lock was lost. Contention, a used
 // or expired transfer token, a fallback, a caller that gives up and a wait that Close ends are not
-// errors. Error texts are not exported, because they may quote keys.
+// errors. Error texts are not exported, because they may quote keys. The description has the class
+// of the error and, if it is known, the cause in fixed words: Redis's error code, PostgreSQL's
+// SQLSTATE, a network error, "no reply", "connections busy", "too few replicas", "master failed" or
+// "nodes quarantined".
+//
+// # Names
+//
+// latchkit.name says which kind of lock it was, and never contains the key. A middleware takes it
+// from its key function, so ByParam("orderID") gives orderID. Other callers pass [core.WithName]. A
+// lock without a name is "unnamed". Metrics have the names only with [WithMetricsByName]. [WithName]
+// replaces them with a function of the key.
+//
+// A name is cut to 128 bytes, and names after the first 200 become "_OTHER".
 //
 // # Metrics
 //
-//	latchkit.acquire.duration      s   duration of Acquire, by latchkit.outcome
+//	latchkit.acquire.duration      s   duration of Acquire, by latchkit.outcome, and errors by error.type
 //	latchkit.hold.duration         s   how long locks were held, by latchkit.end: released or lost
 //	latchkit.hold.ttl_ratio        1   the same, as a multiple of the TTL
 //	latchkit.renewal.slack         s   time left on a lease when it was renewed

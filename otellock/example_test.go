@@ -63,6 +63,12 @@ func ExampleWithKeyAttribute() {
 	// <nil>
 }
 
+// Metrics get the name that a middleware or core.WithName gives each lock.
+func ExampleWithMetricsByName() {
+	lock(otellock.New(otellock.WithMetricsByName()))
+	// Output: <nil>
+}
+
 // One series for all orders and one for all users. Only these names become labels, because the rest
 // of a key may be client input.
 func ExampleWithName() {

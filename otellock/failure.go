@@ -8,6 +8,7 @@ import (
 	"syscall"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/errcause"
 )
 
 // errorTypes maps errors to the values of error.type. The first match wins, so the more specific
@@ -52,14 +53,26 @@ func classifyError(err error) (errorType, description string) {
 // returns "" for an unknown cause.
 func describeCause(err error) string {
 	var reply interface{ RedisError() }
+	var sqlError interface{ SQLState() string } // as in pgx and lib/pq
 	var errno syscall.Errno
 	var network net.Error
+	marked := errcause.Of(err)
 
+	// An error may have several causes, such as one for each node of a RedLock. What a server or the
+	// operating system has reported says more than a missing reply, so it comes first.
 	switch {
 	case errors.As(err, &reply):
 		return redisErrorCode(reply.(error).Error())
+	case errors.As(err, &sqlError):
+		return describeSQLState(sqlError.SQLState())
+	case errors.As(err, new(*core.QuarantineError)):
+		return "nodes quarantined"
 	case errors.As(err, &errno):
 		return errno.Error()
+	case errors.As(err, new(*net.DNSError)):
+		return "DNS lookup failed"
+	case marked != "":
+		return string(marked)
 	case errors.As(err, &network) && network.Timeout():
 		return "timeout"
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, net.ErrClosed):
@@ -68,11 +81,21 @@ func describeCause(err error) string {
 	return ""
 }
 
+const upperCase = "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+
+// describeSQLState returns words such as "SQLSTATE 42P01", or "" if code is not a SQLSTATE.
+func describeSQLState(code string) string {
+	if len(code) != 5 || strings.Trim(code, upperCase+"0123456789") != "" {
+		return ""
+	}
+	return "SQLSTATE " + code
+}
+
 // redisErrorCode returns the first word of an error reply, such as CLUSTERDOWN, or "" if that is
 // not a code.
 func redisErrorCode(reply string) string {
 	word, _, _ := strings.Cut(reply, " ")
-	if len(word) > 32 || strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "" {
+	if len(word) > 32 || strings.Trim(word, upperCase) != "" {
 		return ""
 	}
 	return word

@@ -42,6 +42,7 @@ const (
 	attrTransferred   = attribute.Key("latchkit.transferred")
 	attrResumed       = attribute.Key("latchkit.resumed")
 	attrCompleted     = attribute.Key("latchkit.completed")
+	attrMismatch      = attribute.Key("latchkit.mismatch")
 	attrSlack         = attribute.Key("latchkit.slack")
 	attrLink          = attribute.Key("latchkit.link")
 	attrEnd           = attribute.Key("latchkit.end")
@@ -64,9 +65,9 @@ const (
 const other = "_OTHER"
 
 const (
-	unnamed       = "unnamed" // the class of every key without WithName
-	maxClasses    = 200       // so that a mistake in WithName cannot flood the metrics
-	maxProfiles   = 1000      // combinations of a class and lock options
+	unnamed       = "unnamed" // of a lock without a name, and in metrics by default
+	maxClasses    = 200       // of names, so that a mistake cannot flood the metrics
+	maxProfiles   = 1000      // combinations of a name and lock options
 	maxClassBytes = 128
 	maxKeyBytes   = 512 // of a key on a span
 )

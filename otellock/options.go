@@ -29,6 +29,7 @@ type config struct {
 	metricAttributes []attribute.KeyValue
 	filters          []Filter
 	holderLink       bool
+	metricsByName    bool
 }
 
 func newConfig(opts []Option) config {
@@ -79,9 +80,14 @@ func WithKeyAttribute(show func(key string) string) Option {
 	}
 }
 
+// WithMetricsByName gives metrics the latchkit.name that spans have. Without it or [WithName], all
+// metrics have the name "unnamed". Each name adds about 70 series, and the alerts that group by name
+// then judge each kind of lock separately.
+func WithMetricsByName() Option { return func(c *config) { c.metricsByName = true } }
+
 // WithName sets latchkit.name on spans and metrics to the class of the key, such as "order" for
-// "order:42". Each class is a series in every metric, so there must be few: those after the first
-// 200 become "_OTHER". Without this option, or if class returns "", the name is "unnamed".
+// "order:42". If class returns "", the name is "unnamed". Names from middlewares and from
+// [core.WithName] are ignored. To use those, pass [WithMetricsByName] instead of this option.
 //
 // Return "" for every name that you do not know, because a key may contain client input. The
 // function must return the same class for the same key, and must not block or use the locks.
@@ -122,12 +128,32 @@ func WithFilter(f Filter) Option {
 // traces of holders and waiters.
 func WithHolderLink() Option { return func(c *config) { c.holderLink = true } }
 
-// class returns the low-cardinality name of key.
-func (t *Tracer) class(key string) string {
-	if t.name == nil {
+// namesOf returns the values of latchkit.name for a lock with this key and this [core.WithName].
+func (t *Tracer) namesOf(key, name string) (onSpans, onMetrics string) {
+	if t.name != nil {
+		name = callSafely("WithName", t.name, key)
+	}
+	name = t.limitName(name)
+
+	if !t.hasNamedMetrics() {
+		return name, unnamed
+	}
+	return name, name
+}
+
+// metricName is namesOf for an event without a span.
+func (t *Tracer) metricName(key, name string) string {
+	if !t.hasNamedMetrics() {
 		return unnamed
 	}
-	raw := callSafely("WithName", t.name, key)
+	_, name = t.namesOf(key, name)
+	return name
+}
+
+func (c *config) hasNamedMetrics() bool { return c.metricsByName || c.name != nil }
+
+// limitName applies the limits on the length and the number of names.
+func (t *Tracer) limitName(raw string) string {
 	if raw == "" {
 		return unnamed
 	}
@@ -138,7 +164,11 @@ func (t *Tracer) class(key string) string {
 	}
 
 	t.tooMany.Do(func() {
-		otel.Handle(fmt.Errorf("latchkit: otellock.WithName gave more than %d names; the rest are %q", maxClasses, other))
+		source := "core.WithName"
+		if t.name != nil {
+			source = "otellock.WithName"
+		}
+		otel.Handle(fmt.Errorf("latchkit: %s gave more than %d names; the rest are %q", source, maxClasses, other))
 	})
 	return other
 }

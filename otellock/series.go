@@ -17,17 +17,22 @@ type seriesID struct {
 	name    string
 }
 
+func (id seriesID) attributes() []attribute.KeyValue {
+	return []attribute.KeyValue{
+		attrBackend.String(sanitize(id.backend, maxClassBytes)), attrKind.String(id.kind.String()), attrName.String(id.name),
+	}
+}
+
 // A series holds the counts of one seriesID. It also has every attribute set that its measurements
 // need, so that taking a lock allocates none.
 type series struct {
-	spanAttributes []attribute.KeyValue
-
 	held, waiting   *counter
 	contentions     *counter
 	lost            counters
 	renewalFailures counters
 
 	acquired map[core.Outcome][]metric.RecordOption
+	failed   map[string][]metric.RecordOption // for the outcome error, by error.type
 	ended    map[string][]metric.RecordOption
 	renewed  []metric.RecordOption
 }
@@ -38,7 +43,7 @@ var (
 		driver.ReasonUnavailable, driver.ReasonForced, driver.ReasonDenied, driver.ReasonClosed}
 	renewalErrorTypes = []string{"lost", "unavailable", "denied", "conflict"}
 	outcomes          = []core.Outcome{core.OutcomeAcquired, core.OutcomeReplayed, core.OutcomeContended, core.OutcomeTimeout,
-		core.OutcomeCanceled, core.OutcomeError}
+		core.OutcomeCanceled}
 	ends = []string{endReleased, endLost}
 )
 
@@ -55,18 +60,15 @@ func (t *Tracer) seriesOf(backend string, kind core.Kind, name string) *series {
 }
 
 func (t *Tracer) newSeries(id seriesID) *series {
-	identity := []attribute.KeyValue{
-		attrBackend.String(sanitize(id.backend, maxClassBytes)), attrKind.String(id.kind.String()), attrName.String(id.name),
-	}
-	base := concat(t.metricAttributes, identity)
+	base := concat(t.metricAttributes, id.attributes())
 	s := &series{
-		spanAttributes:  concat(t.spanAttributes, identity),
 		held:            newCounter(base),
 		waiting:         newCounter(base),
 		contentions:     newCounter(base),
 		lost:            newCounters(base, attrReason, lossReasons...),
 		renewalFailures: newCounters(base, attrErrorType, renewalErrorTypes...),
 		acquired:        make(map[core.Outcome][]metric.RecordOption),
+		failed:          make(map[string][]metric.RecordOption),
 		ended:           make(map[string][]metric.RecordOption),
 		renewed:         recordWith(base),
 	}
@@ -74,17 +76,32 @@ func (t *Tracer) newSeries(id seriesID) *series {
 	for _, o := range outcomes {
 		s.acquired[o] = recordWith(base, attrOutcome.String(string(o)))
 	}
+	failed := concat(base, []attribute.KeyValue{attrOutcome.String(string(core.OutcomeError))})
+	s.failed[other] = recordWith(failed, attrErrorType.String(other))
+	for _, e := range errorTypes {
+		s.failed[e.name] = recordWith(failed, attrErrorType.String(e.name))
+	}
 	for _, e := range ends {
 		s.ended[e] = recordWith(base, attrEnd.String(e))
 	}
 	return s
 }
 
-// A profileID adds the lock options that spans show to a seriesID.
+// acquireAttributes returns the attributes of the duration of an Acquire.
+func (s *series) acquireAttributes(e *core.AcquireEnd) []metric.RecordOption {
+	if e.Outcome != core.OutcomeError {
+		return s.acquired[e.Outcome]
+	}
+	errorType, _ := classifyError(e.Err)
+	return s.failed[errorType]
+}
+
+// A profileID adds what only spans show to a seriesID.
 type profileID struct {
 	seriesID
-	fair bool
-	ttl  time.Duration
+	spanName string
+	fair     bool
+	ttl      time.Duration
 }
 
 // A profile holds the prebuilt start options for the spans of one profileID.
@@ -98,23 +115,24 @@ type profile struct {
 
 // profileOf returns the profile of an Acquire.
 func (t *Tracer) profileOf(e *core.AcquireStart) *profile {
-	id := profileID{seriesID{e.Backend, e.Kind, t.class(e.Key)}, e.Fair, e.TTL}
+	spanName, metricName := t.namesOf(e.Key, e.Name)
+	id := profileID{seriesID{e.Backend, e.Kind, metricName}, spanName, e.Fair, e.TTL}
 	p, _ := t.profiles.load(id, func() *profile { return t.newProfile(id) })
 	return p
 }
 
 func (t *Tracer) newProfile(id profileID) *profile {
-	s := t.seriesOf(id.backend, id.kind, id.name)
-	start := concat(s.spanAttributes, []attribute.KeyValue{attrTTL.Float64(id.ttl.Seconds())})
+	common := concat(t.spanAttributes, seriesID{id.backend, id.kind, id.spanName}.attributes())
+	start := concat(common, []attribute.KeyValue{attrTTL.Float64(id.ttl.Seconds())})
 	if id.fair {
 		start = append(start, attrFair.Bool(true))
 	}
 
 	p := &profile{
-		series:         s,
+		series:         t.seriesOf(id.backend, id.kind, id.name),
 		ttl:            id.ttl,
 		acquireOptions: []trace.SpanStartOption{trace.WithAttributes(start...)},
-		followOption:   trace.WithAttributes(s.spanAttributes...),
+		followOption:   trace.WithAttributes(common...),
 	}
 	p.untraced = &hold{profile: p}
 	return p

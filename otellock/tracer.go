@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -159,7 +160,7 @@ func (t *Tracer) AcquireEnd(ctx context.Context, e core.AcquireEnd) any {
 	if a.contended || refusedAsBusy || e.Outcome == core.OutcomeContended {
 		a.contentions.add(1)
 	}
-	t.acquireDuration.Record(ctx, e.Waited.Seconds(), a.acquired[e.Outcome]...)
+	t.acquireDuration.Record(ctx, e.Waited.Seconds(), a.acquireAttributes(&e)...)
 
 	mark := a.mark()
 	if a.span != nil {
@@ -220,7 +221,7 @@ func setAcquireAttributes(span trace.Span, e *core.AcquireEnd) {
 			attributes = append(attributes, attrDegraded.Bool(true))
 		}
 	}
-	if e.Reentry {
+	if e.Reentry || e.Joined {
 		attributes = append(attributes, attrReentry.Bool(true))
 	}
 	if e.HandOff {
@@ -231,8 +232,13 @@ func setAcquireAttributes(span trace.Span, e *core.AcquireEnd) {
 	}
 
 	var refused *core.NotAcquiredError
-	if errors.As(e.Err, &refused) && refused.Completed {
-		attributes = append(attributes, attrCompleted.Bool(true))
+	if errors.As(e.Err, &refused) {
+		if refused.Completed {
+			attributes = append(attributes, attrCompleted.Bool(true))
+		}
+		if refused.Mismatch {
+			attributes = append(attributes, attrMismatch.Bool(true))
+		}
 	}
 	if e.Outcome == core.OutcomeError {
 		attributes = append(attributes, setError(span, e.Err))
@@ -253,7 +259,7 @@ func setError(span trace.Span, err error) attribute.KeyValue {
 
 // HoldStart implements [core.Tracer].
 func (t *Tracer) HoldStart(e core.HoldStart) {
-	t.seriesOf(e.Backend, e.Kind, t.class(e.Key)).held.add(1)
+	t.seriesOf(e.Backend, e.Kind, t.metricName(e.Key, e.Name)).held.add(1)
 	if e.Degraded {
 		t.countFallbackGrant(e.Backend, e.DegradedReason)
 	}
@@ -261,7 +267,7 @@ func (t *Tracer) HoldStart(e core.HoldStart) {
 
 // HoldEnd implements [core.Tracer].
 func (t *Tracer) HoldEnd(e core.HoldEnd) {
-	s := t.seriesOf(e.Backend, e.Kind, t.class(e.Key))
+	s := t.seriesOf(e.Backend, e.Kind, t.metricName(e.Key, e.Name))
 	s.held.add(-1)
 	end := endReleased
 	if errors.Is(e.Cause, core.ErrLost) {
@@ -306,7 +312,19 @@ func (t *Tracer) ReleaseEnd(ctx context.Context, e core.ReleaseEnd) {
 	}
 	if e.Err != nil {
 		span.SetAttributes(setError(span, e.Err))
+		setLossReason(span, e.Reason)
 	}
+}
+
+// setLossReason records why the lock was lost, if it was, in the words of the metric latchkit.lost.
+func setLossReason(span trace.Span, reason string) {
+	if reason == "" {
+		return
+	}
+	if !slices.Contains(lossReasons, reason) {
+		reason = other // a custom backend may report any text
+	}
+	span.SetAttributes(attrReason.String(reason))
 }
 
 // toAcquire is shared by all links and is never modified.
@@ -324,7 +342,7 @@ func (t *Tracer) followOptions(h *hold, key string) []trace.SpanStartOption {
 // Renewed implements [core.Tracer].
 func (t *Tracer) Renewed(e core.Renewal) {
 	h, _ := e.Mark.(*hold)
-	s := t.seriesOf(e.Backend, e.Kind, t.class(e.Key))
+	s := t.seriesOf(e.Backend, e.Kind, t.metricName(e.Key, e.Name))
 	if e.Err == nil {
 		t.renewalSlack.Record(h.context(), e.Slack.Seconds(), s.renewed...)
 		if e.TTL > 0 {
@@ -348,6 +366,7 @@ func (t *Tracer) traceFailedRenewal(h *hold, e core.Renewal) {
 	_, span := t.tracer.Start(context.Background(), spanRenew, opts...)
 	if span.IsRecording() {
 		span.SetAttributes(attrTTL.Float64(e.TTL.Seconds()), attrSlack.Float64(max(0, e.Slack).Seconds()), setError(span, e.Err))
+		setLossReason(span, e.Reason)
 	}
 	span.End(trace.WithTimestamp(end))
 }

@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/errcause"
 )
 
 // SQLSTATE codes.
@@ -24,9 +25,9 @@ const (
 )
 
 var (
-	errLaneBusy = driver.Inconclusive(fmt.Errorf("%w: all %d connections to PostgreSQL were busy for %v",
-		driver.ErrUnsent, laneSize, queueTimeout))
-	errNoReply = fmt.Errorf("%w: no reply from PostgreSQL within %v", driver.ErrInconclusive, replyTimeout)
+	errLaneBusy = errcause.BusyConnections.Mark(driver.Inconclusive(fmt.Errorf("%w: all %d connections to PostgreSQL were busy for %v",
+		driver.ErrUnsent, laneSize, queueTimeout)))
+	errNoReply = errcause.NoReply.Mark(fmt.Errorf("%w: no reply from PostgreSQL within %v", driver.ErrInconclusive, replyTimeout))
 )
 
 // sqlState returns the code of an error that the server sent, or "". The errors of pgx and lib/pq

@@ -26,6 +26,7 @@ const (
 	attrTransferred   = attribute.Key("latchkit.transferred")
 	attrResumed       = attribute.Key("latchkit.resumed")
 	attrCompleted     = attribute.Key("latchkit.completed")
+	attrMismatch      = attribute.Key("latchkit.mismatch")
 	attrSlack         = attribute.Key("latchkit.slack")
 	attrLink          = attribute.Key("latchkit.link")
 	attrEnd           = attribute.Key("latchkit.end")

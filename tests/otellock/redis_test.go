@@ -82,7 +82,7 @@ func TestRedis_Loss(t *testing.T) {
 	testwait.Until(t, "the loss", func() bool { n, _ := l.sum("latchkit.lost", attrReason.String("deleted")); return n == 1 })
 	testwait.Until(t, "the span of the renewal, which follows the loss", func() bool { return len(l.spansNamed("lock.renew")) > 0 })
 	renew := l.span("lock.renew")
-	wantAttributes(t, renew, attrErrorType.String("lost"))
+	wantAttributes(t, renew, attrErrorType.String("lost"), attrReason.String("deleted"))
 	if renew.Status().Code != codes.Error {
 		t.Errorf("status %v", renew.Status())
 	}

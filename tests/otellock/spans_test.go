@@ -265,6 +265,10 @@ func TestSpans_ErrorTextIsNotExported(t *testing.T) {
 		{reply("CLUSTERDOWN The cluster is down"), "latchkit: backend unavailable: CLUSTERDOWN"},
 		{reply("order:42 " + secret), "latchkit: backend unavailable"},
 		{&net.OpError{Op: "dial", Err: timeout{}}, "latchkit: backend unavailable: timeout"},
+		{&net.DNSError{Name: "redis", IsNotFound: true}, "latchkit: backend unavailable: DNS lookup failed"},
+		{sqlError("53100"), "latchkit: backend unavailable: SQLSTATE 53100"},
+		{sqlError("order:42"), "latchkit: backend unavailable"},
+		{&core.QuarantineError{}, "latchkit: backend unavailable: nodes quarantined"},
 		{net.ErrClosed, "latchkit: backend unavailable: connection closed"},
 		{errors.New("order:42 " + secret), "latchkit: backend unavailable"},
 	} {
@@ -281,6 +285,11 @@ type reply string
 
 func (r reply) Error() string { return string(r) }
 func (reply) RedisError()     {}
+
+type sqlError string
+
+func (sqlError) Error() string      { return "key order:42 is refused" }
+func (e sqlError) SQLState() string { return string(e) }
 
 type timeout struct{}
 

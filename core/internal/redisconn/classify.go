@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/errcause"
 )
 
 // cleanError returns err without the arguments of a command, and with its likely cause if go-redis
@@ -73,6 +74,9 @@ type failure struct {
 // driverError returns the failure as [driver.ErrUnavailable], or one of its refinements.
 func (f failure) driverError() error {
 	err := f.err
+	if isPoolBusy(err) || errors.Is(err, errTooManyReplicaWaits) {
+		err = errcause.BusyConnections.Mark(err)
+	}
 	if repeatsErr := f.hint == hintConnFailed+err.Error(); f.hint != "" && !repeatsErr {
 		err = fmt.Errorf("%w (%s)", err, f.hint)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/errcause"
 )
 
 // Prefixes of Redis error replies.
@@ -42,12 +43,12 @@ var (
 
 var (
 	// errAbandoned is returned for a call of go-redis that is still running after its deadline.
-	errAbandoned = fmt.Errorf("the Redis client did not return in time: %w", context.DeadlineExceeded)
+	errAbandoned = errcause.NoReply.Mark(fmt.Errorf("the Redis client did not return in time: %w", context.DeadlineExceeded))
 
 	errSlotMigrating = serverError(replyTryAgain + " the lock's slot is migrating to another node")
-	errFewReplicas   = errors.New("not replicated")
+	errFewReplicas   = errcause.FewReplicas.Mark(errors.New("not replicated"))
 	// errMasterFailed is returned if the Cluster itself reports the key's master as failed.
-	errMasterFailed = errors.New("the key's master has failed")
+	errMasterFailed = errcause.MasterFailed.Mark(errors.New("the key's master has failed"))
 )
 
 const (
@@ -131,8 +132,11 @@ func isNonLocalKey(err error) bool {
 
 // gotNoConnection reports whether go-redis failed before it had a connection.
 func gotNoConnection(err error) bool {
-	poolIsBusy := errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted)
-	return poolIsBusy || isDialError(err) || errors.Is(err, redis.ErrClosed)
+	return isPoolBusy(err) || isDialError(err) || errors.Is(err, redis.ErrClosed)
+}
+
+func isPoolBusy(err error) bool {
+	return errors.Is(err, redis.ErrPoolTimeout) || errors.Is(err, redis.ErrPoolExhausted)
 }
 
 func isDialError(err error) bool {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/errcause"
 )
 
 var (
@@ -13,8 +14,8 @@ var (
 	ErrForgot = fmt.Errorf("%w: the node has lost its data", driver.ErrInconclusive)
 
 	errUnidentified = fmt.Errorf("%w: %w", driver.ErrUnsent, ErrForgot)
-	errNoReply      = fmt.Errorf("%w: no reply in time", driver.ErrUnavailable)
-	errOverloaded   = fmt.Errorf("%w: too many calls to the node are in flight", driver.ErrUnsent)
+	errNoReply      = errcause.NoReply.Mark(fmt.Errorf("%w: no reply in time", driver.ErrUnavailable))
+	errOverloaded   = errcause.BusyConnections.Mark(fmt.Errorf("%w: too many calls to the node are in flight", driver.ErrUnsent))
 )
 
 // unreachedError is errUnidentified for a node whose probe failed. Its text is the probe's error.
