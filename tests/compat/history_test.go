@@ -21,10 +21,13 @@ const (
 
 	// transferRelease has Redis format 2 and SQL format 1.
 	transferRelease = "c5a0f0f6f9761d4634483581531938852980ada2"
+
+	// pglockRelease has these formats too, and format 1 of pglock's table.
+	pglockRelease = "7463b3cba197ee1a4b6cd98b607ed8a62c9928f5"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
