@@ -7,6 +7,7 @@ import (
 
 	"github.com/labstack/echo/v5"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echo5lock"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
@@ -92,6 +93,7 @@ func TestLinks(t *testing.T) {
 var api = adaptertest.Idempotency[echo5lock.KeyFunc, echo5lock.Option, echo.MiddlewareFunc]{
 	Keys: keys, Options: options, By: echo5lock.By, Idempotency: echo5lock.Idempotency, Optional: echo5lock.Optional,
 	WithFailOpen: echo5lock.WithFailOpen, WithReplayHeader: echo5lock.WithReplayHeader, WithFingerprint: echo5lock.WithFingerprint,
+	WithoutFingerprint: echo5lock.WithoutFingerprint, ByParam: echo5lock.ByParam,
 	Mount: func(middlewares []echo.MiddlewareFunc, handle func(adaptertest.Handling) error) http.Handler {
 		e := echo.New()
 		e.Use(recoverPanics, func(next echo.HandlerFunc) echo.HandlerFunc {
@@ -110,6 +112,56 @@ var api = adaptertest.Idempotency[echo5lock.KeyFunc, echo5lock.Option, echo.Midd
 		})
 		return e
 	},
+}
+
+func keyOf(link adaptertest.Link) echo5lock.KeyFunc {
+	if link.IsKeyless {
+		return echo5lock.Optional(echo5lock.Header("Absent"))
+	}
+	return echo5lock.Param("id")
+}
+
+func mountChain(chain []adaptertest.Link) http.Handler {
+	middlewares := []echo.MiddlewareFunc{recoverPanics}
+	for _, link := range chain {
+		if link.Step == nil {
+			middlewares = append(middlewares, echo5lock.By(keyOf(link), options.Make(link.Lock)...))
+		} else {
+			middlewares = append(middlewares, asMiddleware(link.Step))
+		}
+	}
+
+	e := echo.New()
+	e.POST("/:id", func(*echo.Context) error { return nil }, middlewares...)
+	return e
+}
+
+func asMiddleware(step func(adaptertest.Actions)) echo.MiddlewareFunc {
+	return func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c *echo.Context) (err error) {
+			response, _ := echo.UnwrapResponse(c.Response())
+			step(adaptertest.Actions{
+				Next:       func() { err = next(c) },
+				Context:    func() context.Context { return c.Request().Context() },
+				SetContext: func(ctx context.Context) { c.SetRequest(c.Request().WithContext(ctx)) },
+				Writer:     c.Response(),
+				SetWriter:  c.SetResponse,
+				NoteStatus: func(status int) { response.Status = status },
+				NoContent:  func(status int) { err = c.NoContent(status) },
+				JSON:       func(status int) { err = c.JSON(status, "body") },
+				Error:      func(failure error) { err = failure },
+				MarkDone:   func() { echo5lock.MarkDone(c) },
+				MarkFailed: func() { echo5lock.MarkFailed(c) },
+
+				Request:       c.Request,
+				CurrentWriter: c.Response,
+				Lease:         func() (*core.Lease, bool) { return echo5lock.Lease(c) },
+				Text:          func(status int) { err = c.String(status, "body") },
+				Errors:        func() []error { return []error{err} },
+			})
+			return err
+		}
+	}
 }
 
 func withKeyRecorder(key *string) echo5lock.Option {

@@ -2,12 +2,10 @@ package echo5lock_test
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -19,8 +17,6 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter) }
 
 // A service's own error handler sees the original error, logs it with its cause, and keeps its format.
 func TestRejection_CustomErrorHandler(t *testing.T) {
@@ -64,18 +60,6 @@ func TestRejection_DefaultErrorHandler(t *testing.T) {
 	if w.Code != http.StatusConflict || w.Header().Get("Content-Type") != "application/problem+json" ||
 		!strings.Contains(w.Body.String(), httplock.TypeBusy) {
 		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
-	}
-}
-
-func TestRejection_ClientGone(t *testing.T) {
-	e := echo.New()
-	e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(context.Canceled)))
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	w := httptest.NewRecorder()
-	e.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/o/1", nil).WithContext(ctx))
-	if w.Code != httplock.StatusClientGone || w.Body.Len() != 0 {
-		t.Errorf("%d %q", w.Code, w.Body)
 	}
 }
 

@@ -13,21 +13,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunHTTP(t, adapter) }
-
-func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
-
-func TestReplay_Fingerprints(t *testing.T) {
-	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[echo5lock.KeyFunc, echo5lock.Option]{
-		Keys: keys, Options: options, With: echo5lock.WithFingerprint, Without: echo5lock.WithoutFingerprint,
-		Mount: func(key echo5lock.KeyFunc, opts []echo5lock.Option, handler http.HandlerFunc) http.Handler {
-			e := echo.New()
-			e.POST("/o/:id", echo.WrapHandler(handler), echo5lock.By(key, opts...))
-			return e
-		},
-	})
-}
-
 // An accepted error is rendered by the service's error handler, and replayed as it was.
 func TestReplay_AcceptedError(t *testing.T) {
 	runs := 0

@@ -7,6 +7,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echolock"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
@@ -89,6 +90,7 @@ func TestLinks(t *testing.T) {
 var api = adaptertest.Idempotency[echolock.KeyFunc, echolock.Option, echo.MiddlewareFunc]{
 	Keys: keys, Options: options, By: echolock.By, Idempotency: echolock.Idempotency, Optional: echolock.Optional,
 	WithFailOpen: echolock.WithFailOpen, WithReplayHeader: echolock.WithReplayHeader, WithFingerprint: echolock.WithFingerprint,
+	WithoutFingerprint: echolock.WithoutFingerprint, ByParam: echolock.ByParam,
 	Mount: func(middlewares []echo.MiddlewareFunc, handle func(adaptertest.Handling) error) http.Handler {
 		e := echo.New()
 		e.Use(recoverPanics, func(next echo.HandlerFunc) echo.HandlerFunc {
@@ -107,6 +109,55 @@ var api = adaptertest.Idempotency[echolock.KeyFunc, echolock.Option, echo.Middle
 		})
 		return e
 	},
+}
+
+func keyOf(link adaptertest.Link) echolock.KeyFunc {
+	if link.IsKeyless {
+		return echolock.Optional(echolock.Header("Absent"))
+	}
+	return echolock.Param("id")
+}
+
+func mountChain(chain []adaptertest.Link) http.Handler {
+	middlewares := []echo.MiddlewareFunc{recoverPanics}
+	for _, link := range chain {
+		if link.Step == nil {
+			middlewares = append(middlewares, echolock.By(keyOf(link), options.Make(link.Lock)...))
+		} else {
+			middlewares = append(middlewares, asMiddleware(link.Step))
+		}
+	}
+
+	e := echo.New()
+	e.POST("/:id", func(echo.Context) error { return nil }, middlewares...)
+	return e
+}
+
+func asMiddleware(step func(adaptertest.Actions)) echo.MiddlewareFunc {
+	return func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c echo.Context) (err error) {
+			step(adaptertest.Actions{
+				Next:       func() { err = next(c) },
+				Context:    func() context.Context { return c.Request().Context() },
+				SetContext: func(ctx context.Context) { c.SetRequest(c.Request().WithContext(ctx)) },
+				Writer:     c.Response().Writer,
+				SetWriter:  func(w http.ResponseWriter) { c.Response().Writer = w },
+				NoteStatus: func(status int) { c.Response().Status = status },
+				NoContent:  func(status int) { err = c.NoContent(status) },
+				JSON:       func(status int) { err = c.JSON(status, "body") },
+				Error:      func(failure error) { err = failure },
+				MarkDone:   func() { echolock.MarkDone(c) },
+				MarkFailed: func() { echolock.MarkFailed(c) },
+
+				Request:       c.Request,
+				CurrentWriter: func() http.ResponseWriter { return c.Response().Writer },
+				Lease:         func() (*core.Lease, bool) { return echolock.Lease(c) },
+				Text:          func(status int) { err = c.String(status, "body") },
+				Errors:        func() []error { return []error{err} },
+			})
+			return err
+		}
+	}
 }
 
 func withKeyRecorder(key *string) echolock.Option {

@@ -1,11 +1,9 @@
 package echolock_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -17,8 +15,6 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter) }
 
 // A service's own error handler sees the original error and keeps its format.
 func TestRejection_CustomErrorHandler(t *testing.T) {
@@ -43,18 +39,6 @@ func TestRejection_CustomErrorHandler(t *testing.T) {
 	if w.Code != http.StatusConflict || w.Header().Get("Retry-After") != "1" ||
 		!strings.Contains(w.Header().Get("Content-Type"), "html") || !strings.Contains(w.Body.String(), refusal.Title) {
 		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
-	}
-}
-
-func TestRejection_ClientGone(t *testing.T) {
-	e := echo.New()
-	e.POST("/o/:id", ok, echolock.ByParam("id", withRefusingLocker(context.Canceled)))
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	w := httptest.NewRecorder()
-	e.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/o/1", nil).WithContext(ctx))
-	if w.Code != httplock.StatusClientGone || w.Body.Len() != 0 {
-		t.Errorf("%d %q", w.Code, w.Body)
 	}
 }
 

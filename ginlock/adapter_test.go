@@ -9,6 +9,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
@@ -114,6 +115,7 @@ func TestLinks(t *testing.T) {
 var api = adaptertest.Idempotency[ginlock.KeyFunc, ginlock.Option, gin.HandlerFunc]{
 	Keys: keys, Options: options, By: ginlock.By, Idempotency: ginlock.Idempotency, Optional: ginlock.Optional,
 	WithFailOpen: ginlock.WithFailOpen, WithReplayHeader: ginlock.WithReplayHeader, WithFingerprint: ginlock.WithFingerprint,
+	WithoutFingerprint: ginlock.WithoutFingerprint, ByParam: ginlock.ByParam,
 	Mount: func(middlewares []gin.HandlerFunc, handle func(adaptertest.Handling) error) http.Handler {
 		engine := gin.New()
 		mount(engine, nil)
@@ -131,6 +133,59 @@ var api = adaptertest.Idempotency[ginlock.KeyFunc, ginlock.Option, gin.HandlerFu
 		})
 		return engine
 	},
+}
+
+func keyOf(link adaptertest.Link) ginlock.KeyFunc {
+	if link.IsKeyless {
+		return ginlock.Optional(ginlock.Header("Absent"))
+	}
+	return ginlock.Param("id")
+}
+
+func mountChain(chain []adaptertest.Link) http.Handler {
+	engine := gin.New()
+	mount(engine, nil)
+	engine.Use(func(c *gin.Context) {
+		c.Next()
+		if len(c.Errors) > 0 && !c.Writer.Written() {
+			c.String(http.StatusInternalServerError, "failed")
+		}
+	})
+
+	var handlers []gin.HandlerFunc
+	for _, link := range chain {
+		if link.Step == nil {
+			handlers = append(handlers, ginlock.By(keyOf(link), options.Make(link.Lock)...))
+		} else {
+			handlers = append(handlers, func(c *gin.Context) { link.Step(actionsOf(c)) })
+		}
+	}
+	engine.POST("/:id", handlers...)
+	return engine
+}
+
+func actionsOf(c *gin.Context) adaptertest.Actions {
+	return adaptertest.Actions{
+		Next: c.Next, Self: c, Writer: c.Writer, NoteStatus: c.Status, NoContent: c.Status, Abort: c.Abort,
+		Context:    func() context.Context { return c.Request.Context() },
+		SetContext: func(ctx context.Context) { c.Request = c.Request.WithContext(ctx) },
+		JSON:       func(status int) { c.JSON(status, "body") },
+		Error:      func(err error) { _ = c.Error(err) },
+		DropErrors: func() { c.Errors = nil },
+		MarkDone:   func() { ginlock.MarkDone(c) },
+		MarkFailed: func() { ginlock.MarkFailed(c) },
+
+		Request:       func() *http.Request { return c.Request },
+		CurrentWriter: func() http.ResponseWriter { return c.Writer },
+		Lease:         func() (*core.Lease, bool) { return ginlock.Lease(c) },
+		Text:          func(status int) { c.String(status, "body") },
+		Errors: func() (errs []error) {
+			for _, err := range c.Errors {
+				errs = append(errs, err)
+			}
+			return errs
+		},
+	}
 }
 
 func withRefusingLocker(err error) ginlock.Option {

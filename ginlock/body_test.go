@@ -15,10 +15,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestBody(t *testing.T) { adaptertest.BodyCases.RunHTTP(t, adapter) }
-
-func TestBody_SlowClients(t *testing.T) { adaptertest.RunSlow(t, adapter) }
-
 // A body that a middleware has replaced is what later handlers and locks read.
 func TestBody_Replaced(t *testing.T) {
 	locks := ginlock.WithLocker(locktest.New(t))

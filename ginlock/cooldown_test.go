@@ -13,8 +13,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestCooldown(t *testing.T) { adaptertest.CooldownCases.RunHTTP(t, adapter) }
-
 // An error without a response starts no cooldown, because an error middleware has yet to respond.
 func TestCooldown_PendingError(t *testing.T) {
 	for _, writes := range []bool{false, true} {

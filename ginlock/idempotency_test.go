@@ -13,10 +13,6 @@ import (
 	"github.com/latchkit/latchkit/ginlock"
 )
 
-func TestIdempotency(t *testing.T) { api.RunIdempotency(t) }
-
-func TestFailOpen(t *testing.T) { api.RunFailOpen(t) }
-
 func postWithKey(engine *gin.Engine, body string) *httptest.ResponseRecorder {
 	w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))
 	r.Header.Set("Idempotency-Key", "k")

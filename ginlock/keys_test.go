@@ -15,27 +15,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter) }
-
-func TestKeys_Optional(t *testing.T) { api.RunOptional(t) }
-
-func TestKeys_OptionalKeepsContext(t *testing.T) { adaptertest.RunKeylessContext(t, mountChain) }
-
-func TestKeys_Requests(t *testing.T) { adaptertest.RunKeys(t, adapter) }
-
-// The engine's ways to find parameters: a resource has one key in all of them.
-func TestKeys_Paths(t *testing.T) {
-	for name, set := range engines {
-		t.Run(name, func(t *testing.T) { adaptertest.RunPaths(t, onEngine(set)) })
-	}
-}
-
-func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, onEngine(engines["UseRawPath"])) }
-
-func FuzzPathUndecoded(f *testing.F) {
-	adaptertest.FuzzPath(f, onEngine(engines["escaped, undecoded"]))
-}
-
 func TestKeys_BodyBytesKey(t *testing.T) {
 	type order struct{ ID, Note string }
 	body := `{"id":"7","note":"x"}`

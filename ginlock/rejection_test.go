@@ -14,8 +14,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter) }
-
 // Every rejection gets a response. Server errors are also in c.Errors, for a logging middleware.
 func TestRejection_ErrorMiddleware(t *testing.T) {
 	render := func(c *gin.Context) {

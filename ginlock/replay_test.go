@@ -18,30 +18,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunHTTP(t, adapter) }
-
-func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
-
-func TestReplay_Fingerprints(t *testing.T) {
-	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[ginlock.KeyFunc, ginlock.Option]{
-		Keys: keys, Options: options, With: ginlock.WithFingerprint, Without: ginlock.WithoutFingerprint,
-		Mount: func(key ginlock.KeyFunc, opts []ginlock.Option, handler http.HandlerFunc) http.Handler {
-			engine := gin.New()
-			engine.POST("/o/:id", ginlock.By(key, opts...), gin.WrapF(handler))
-			return engine
-		},
-	})
-}
-
-func TestReplay_ByParamPanics(t *testing.T) {
-	defer func() {
-		if text := fmt.Sprint(recover()); !strings.Contains(text, `ginlock.By(ginlock.Join(user, ginlock.Header("Idempotency-Key")), ginlock.WithReplay(`) {
-			t.Errorf("no recipe: %s", text)
-		}
-	}()
-	ginlock.ByParam("order", ginlock.WithReplay(time.Hour))
-}
-
 // The fingerprint covers a body that gin has cached. A response that an outer error middleware
 // completes cannot be replayed.
 func TestReplay_GinResponses(t *testing.T) {

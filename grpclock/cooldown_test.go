@@ -11,10 +11,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestCooldown(t *testing.T) { adaptertest.CooldownCases.RunRPC(t, suiteAdapters) }
 
 func TestCooldown_Stream(t *testing.T) {
 	locks := locktest.New(t)

@@ -22,8 +22,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestKeys_Optional(t *testing.T) { forEachContract(t, adaptertest.Contract.RunOptional) }
-
 func text(v string) *wrapperspb.StringValue { return wrapperspb.String(v) }
 
 func incoming(pairs ...string) context.Context {

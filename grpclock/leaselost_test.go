@@ -16,10 +16,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunRPC(t, suiteAdapters) }
 
 func TestLeaseLost_Unary(t *testing.T) {
 	for name, c := range map[string]struct {

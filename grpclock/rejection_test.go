@@ -19,11 +19,8 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
-
-func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunRPC(t, suiteAdapters) }
 
 func TestRejection_Statuses(t *testing.T) {
 	failing := func(err error) core.LockerFunc {

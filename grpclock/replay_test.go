@@ -20,11 +20,8 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
 	"github.com/latchkit/latchkit/internal/admit"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
-
-func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunRPC(t, suiteAdapters) }
 
 // An error that counts as a success is replayed like a response.
 func TestReplay_Status(t *testing.T) {

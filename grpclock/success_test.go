@@ -18,10 +18,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/grpclock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestSuccess_Marks(t *testing.T) { forEachContract(t, adaptertest.Contract.RunMarks) }
 
 func TestSuccess_AcceptedError(t *testing.T) {
 	declined := status.Error(codes.FailedPrecondition, "declined")

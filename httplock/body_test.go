@@ -15,12 +15,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestBody(t *testing.T) { adaptertest.BodyCases.RunHTTP(t, adapter) }
-
-func TestBody_SlowClients(t *testing.T) { adaptertest.RunSlow(t, adapter) }
 
 // A middleware between two locks that read the body can read it too.
 func TestBody_RestoredBetweenLocks(t *testing.T) {

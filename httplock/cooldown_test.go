@@ -14,8 +14,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestCooldown(t *testing.T) { adaptertest.CooldownCases.RunHTTP(t, adapter) }
-
 // In http.ServeMux a trailing slash matches a subtree.
 func TestCooldown_AroundServeMux(t *testing.T) {
 	orders, mux := http.NewServeMux(), http.NewServeMux()

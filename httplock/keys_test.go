@@ -12,12 +12,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter) }
-
-func TestKeys_Optional(t *testing.T) { api.RunOptional(t) }
-
-func TestKeys_Requests(t *testing.T) { adaptertest.RunKeys(t, adaptertest.HTTP{Mount: mountServeMux}) }
-
 func TestKeys_IntPanicsOnAJoinedKey(t *testing.T) {
 	defer func() {
 		if recover() == nil {
@@ -26,10 +20,6 @@ func TestKeys_IntPanicsOnAJoinedKey(t *testing.T) {
 	}()
 	httplock.Int(httplock.Named("pair", httplock.Join(httplock.Query("a"), httplock.Query("b"))))
 }
-
-func TestKeys_Paths(t *testing.T) { adaptertest.RunPaths(t, adapter) }
-
-func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, adapter) }
 
 // Outside the router there are no parameters. A request must not pass unlocked because of that.
 func TestKeys_ByParamOutsideRouter(t *testing.T) {

@@ -12,22 +12,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter) }
-
-func TestRejection_ClientGone(t *testing.T) {
-	mux := http.NewServeMux()
-	mux.Handle("/o/{id}", httplock.ByParam("id", withRefusingLocker(context.Canceled))(ok))
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	w := httptest.NewRecorder()
-	mux.ServeHTTP(w, httptest.NewRequest(http.MethodPost, "/o/1", nil).WithContext(ctx))
-	if w.Code != httplock.StatusClientGone || w.Body.Len() != 0 {
-		t.Errorf("%d %q", w.Code, w.Body)
-	}
-}
 
 func TestRejection_RefusalOf(t *testing.T) {
 	for err, want := range map[error]int{

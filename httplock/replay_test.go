@@ -3,7 +3,6 @@ package httplock_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -15,19 +14,6 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunHTTP(t, adapter) }
-
-func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
-
-func TestReplay_Fingerprints(t *testing.T) {
-	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[httplock.KeyFunc, httplock.Option]{
-		Keys: keys, Options: options, With: httplock.WithFingerprint, Without: httplock.WithoutFingerprint,
-		Mount: func(key httplock.KeyFunc, opts []httplock.Option, handler http.HandlerFunc) http.Handler {
-			return httplock.By(key, opts...)(handler)
-		},
-	})
-}
 
 func TestReplay_BrokenFormParsedByOuterMiddleware(t *testing.T) {
 	const part = "--b\r\nContent-Disposition: form-data; name=\"order\"\r\n\r\n42"
@@ -42,15 +28,6 @@ func TestReplay_BrokenFormParsedByOuterMiddleware(t *testing.T) {
 			t.Errorf("%d %s", w.Code, w.Body)
 		}
 	}
-}
-
-func TestReplay_ByParamPanics(t *testing.T) {
-	defer func() {
-		if text := fmt.Sprint(recover()); !strings.Contains(text, `httplock.By(httplock.Join(user, httplock.Header("Idempotency-Key")), httplock.WithReplay(`) {
-			t.Errorf("no recipe: %s", text)
-		}
-	}()
-	httplock.ByParam("order", httplock.WithReplay(time.Hour))
 }
 
 // With WithMaxReplay(0) no response is stored, but a retry still does not run.

@@ -9,10 +9,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/httplock"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestStreaming(t *testing.T) { adaptertest.StreamingCases.RunHTTP(t, adapter) }
 
 // http.ResponseController must still reach the real writer.
 func TestStreaming_ResponseController(t *testing.T) {

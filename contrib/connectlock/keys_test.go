@@ -18,11 +18,8 @@ import (
 	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/admit"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
-
-func TestKeys_Optional(t *testing.T) { forEachContract(t, adaptertest.Contract.RunOptional) }
 
 // keyRecorder is a Locker that remembers the last key.
 type keyRecorder struct{ key string }

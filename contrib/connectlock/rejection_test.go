@@ -9,10 +9,7 @@ import (
 
 	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunRPC(t, suiteAdapters) }
 
 func TestRejection_HidesCauseFromClient(t *testing.T) {
 	t.Parallel()

@@ -19,10 +19,7 @@ import (
 	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunRPC(t, suiteAdapters) }
 
 // newReplayingLock returns an interceptor with replay. Retries wait, because on a loaded machine a
 // response may be sent before its stored copy is written.

@@ -14,6 +14,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/latchkit/latchkit/contrib/fiberlock"
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
@@ -67,6 +68,7 @@ var options = adaptertest.OptionSet[fiberlock.Option]{
 var api = adaptertest.Idempotency[fiberlock.KeyFunc, fiberlock.Option, fiber.Handler]{
 	Keys: keys, Options: options, By: fiberlock.By, Idempotency: fiberlock.Idempotency, Optional: fiberlock.Optional,
 	WithFailOpen: fiberlock.WithFailOpen, WithReplayHeader: fiberlock.WithReplayHeader, WithFingerprint: fiberlock.WithFingerprint,
+	WithoutFingerprint: fiberlock.WithoutFingerprint, ByParam: fiberlock.ByParam,
 	Buffered: true,
 	Mount: func(middlewares []fiber.Handler, handle func(adaptertest.Handling) error) http.Handler {
 		app := newApp(fiber.Config{StreamRequestBody: true})
@@ -104,6 +106,43 @@ func mount(config fiber.Config, routes []adaptertest.Route) http.Handler {
 		}
 	}
 	return asHTTP(app)
+}
+
+func keyOf(link adaptertest.Link) fiberlock.KeyFunc {
+	if link.IsKeyless {
+		return fiberlock.Optional(fiberlock.Header("Absent"))
+	}
+	return fiberlock.Param("id")
+}
+
+func mountChain(chain []adaptertest.Link) http.Handler {
+	app := newApp(fiber.Config{})
+	for _, link := range chain {
+		if link.Step == nil {
+			app.Post("/:id", fiberlock.By(keyOf(link), options.Make(link.Lock)...))
+		} else {
+			app.Post("/:id", asHandler(link.Step))
+		}
+	}
+	return asHTTP(app)
+}
+
+func asHandler(step func(adaptertest.Actions)) fiber.Handler {
+	return func(c fiber.Ctx) (err error) {
+		step(adaptertest.Actions{
+			Context: c.Context, SetContext: c.SetContext, Self: c,
+			Next:       func() { err = c.Next() },
+			NoteStatus: func(status int) { c.Status(status) },
+			NoContent:  func(status int) { c.Status(status) },
+			JSON:       func(status int) { err = c.Status(status).JSON("body") },
+			Error:      func(failure error) { err = failure },
+			MarkDone:   func() { fiberlock.MarkDone(c) },
+			MarkFailed: func() { fiberlock.MarkFailed(c) },
+
+			Lease: func() (*core.Lease, bool) { return fiberlock.Lease(c) },
+		})
+		return err
+	}
 }
 
 // The shared suite is written for net/http. The rest of this file carries its requests into fiber,

@@ -15,10 +15,7 @@ import (
 
 	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestBody(t *testing.T) { adaptertest.BodyCases.RunHTTP(t, adapter(fiber.Config{})) }
 
 func TestBody_HandlerStillGetsAStream(t *testing.T) {
 	app := fiber.New(fiber.Config{StreamRequestBody: true})

@@ -10,10 +10,7 @@ import (
 
 	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestCooldown(t *testing.T) { adaptertest.CooldownCases.RunHTTP(t, adapter(fiber.Config{})) }
 
 func TestCooldown_OneOperationForAllSpellings(t *testing.T) {
 	lock := fiberlock.By(fiberlock.Query("order"), fiberlock.WithLocker(locktest.New(t)), fiberlock.WithCooldown(time.Hour))

@@ -16,30 +16,7 @@ import (
 	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
-
-func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter(fiber.Config{})) }
-
-func TestKeys_Requests(t *testing.T) {
-	adaptertest.RunKeys(t, adapter(fiber.Config{StreamRequestBody: true}))
-}
-
-func TestKeys_Optional(t *testing.T) { api.RunOptional(t) }
-
-func TestKeys_Paths(t *testing.T) {
-	for name, config := range map[string]fiber.Config{
-		"default":      {},
-		"UnescapePath": {UnescapePath: true},
-		"strict":       {CaseSensitive: true, StrictRouting: true},
-	} {
-		t.Run(name, func(t *testing.T) { adaptertest.RunPaths(t, adapter(config)) })
-	}
-}
-
-func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, adapter(fiber.Config{})) }
-
-func TestKeys_OptionalKeepsContext(t *testing.T) { adaptertest.RunKeylessContext(t, mountChain) }
 
 func TestKeys_FiberReadsMoreThanNetHTTP(t *testing.T) {
 	app, locker := fiber.New(), fiberlock.WithLocker(locktest.New(t))

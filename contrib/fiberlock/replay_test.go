@@ -24,11 +24,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunHTTP(t, adapter(fiber.Config{})) }
-
-func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
-
-func TestReplay_Fingerprints(t *testing.T) {
+// The service of api streams request bodies, and this one does not.
+func TestReplay_FingerprintsOfBufferedBodies(t *testing.T) {
 	adaptertest.RunFingerprints(t, adaptertest.FingerprintOptions[fiberlock.KeyFunc, fiberlock.Option]{
 		Keys: keys, Options: options, With: fiberlock.WithFingerprint, Without: fiberlock.WithoutFingerprint,
 		Mount: func(key fiberlock.KeyFunc, opts []fiberlock.Option, handler http.HandlerFunc) http.Handler {

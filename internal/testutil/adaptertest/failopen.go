@@ -32,6 +32,7 @@ func (c Contract) RunFailOpen(t *testing.T) {
 
 // RunFailOpen runs the cases of [Contract.RunFailOpen].
 func (a Idempotency[K, O, M]) RunFailOpen(t *testing.T) {
+	a = namingMissing(a)
 	a.contract().RunFailOpen(t)
 }
 

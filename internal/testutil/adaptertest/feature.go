@@ -59,7 +59,7 @@ func (f Feature) appliesTo(a Adapter) bool { return !f.needsReplay || !a.Streams
 
 func (f Feature) runCommon(t *testing.T, a Adapter) {
 	for _, c := range f.common {
-		t.Run(c.name, func(t *testing.T) { c.run(t, a) })
+		t.Run(c.name, func(t *testing.T) { c.run(t, namingMissing(a)) })
 	}
 }
 
@@ -111,6 +111,6 @@ func (c Contract) run(t *testing.T, cases []contractCase) {
 	c.Locks = func(t *testing.T) *core.Locks { return locksOn(t, core.Redis(server.Client())) }
 
 	for _, test := range cases {
-		t.Run(test.name, func(t *testing.T) { test.run(t, c) })
+		t.Run(test.name, func(t *testing.T) { test.run(t, failingOnMissing(t, c)) })
 	}
 }

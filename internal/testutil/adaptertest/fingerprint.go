@@ -24,8 +24,23 @@ type FingerprintOptions[K, O any] struct {
 	Mount func(key K, opts []O, handler http.HandlerFunc) http.Handler
 }
 
+// RunFingerprints calls the function [RunFingerprints] with the service of a.
+func (a Idempotency[K, O, M]) RunFingerprints(t *testing.T) {
+	a = namingMissing(a)
+	RunFingerprints(t, FingerprintOptions[K, O]{
+		Keys: a.Keys, Options: a.Options, With: a.WithFingerprint, Without: a.WithoutFingerprint,
+		Mount: func(key K, opts []O, handler http.HandlerFunc) http.Handler {
+			return a.Mount([]M{a.By(key, opts...)}, func(h Handling) error {
+				handler(h.W, h.R)
+				return nil
+			})
+		},
+	})
+}
+
 // RunFingerprints checks which requests replay treats as retries under each fingerprint option.
 func RunFingerprints[K, O any](t *testing.T, f FingerprintOptions[K, O]) {
+	f = namingMissing(f)
 	discardLogs(t)
 
 	type step struct {

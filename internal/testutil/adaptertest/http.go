@@ -105,6 +105,7 @@ type OptionSet[O any] struct {
 
 // Make makes the adapter's options for o.
 func (set OptionSet[O]) Make(o HTTPOptions) []O {
+	set = namingMissing(set)
 	opts := []O{
 		set.Acquire(o.Acquire...), set.Cooldown(o.Cooldown), set.RetryAfter(o.RetryAfter), set.AllowDegraded(!o.RefuseDegraded),
 	}
@@ -157,7 +158,7 @@ func (h HTTP) adapter(proto string) Adapter {
 				},
 			})
 		}
-		service := start(t, proto, withDeadline(s.Deadline, h.Mount(t, routes...)))
+		service := start(t, proto, withDeadline(s.Deadline, h.mount(t, routes...)))
 		return func(ctx context.Context, op, id string) Result {
 			return service.do(ctx, http.MethodPost, "/orders/"+id+"/"+op, nil, nil).result()
 		}
@@ -298,7 +299,7 @@ func (h HTTP) start(t *testing.T, proto string, routes ...Route) *service {
 			routes[i].Method = http.MethodPost
 		}
 	}
-	return start(t, proto, h.Mount(t, routes...))
+	return start(t, proto, h.mount(t, routes...))
 }
 
 var (

@@ -20,12 +20,14 @@ type Idempotency[K, O, M any] struct {
 	Keys    Keys[K]
 	Options OptionSet[O]
 
-	By               func(K, ...O) M
-	Idempotency      func(K, time.Duration, ...O) M
-	Optional         func(K) K
-	WithFailOpen     func() O
-	WithReplayHeader func(string) O
-	WithFingerprint  func(K) O
+	By                 func(K, ...O) M
+	ByParam            func(string, ...O) M
+	Idempotency        func(K, time.Duration, ...O) M
+	Optional           func(K) K
+	WithFailOpen       func() O
+	WithReplayHeader   func(string) O
+	WithFingerprint    func(K) O
+	WithoutFingerprint func() O
 
 	// Mount makes a service with the route /o/:id for all methods, and the framework's recovery
 	// outside the middlewares.
@@ -46,6 +48,7 @@ type Handling struct {
 
 // RunIdempotency runs the cases about the function Idempotency.
 func (a Idempotency[K, O, M]) RunIdempotency(t *testing.T) {
+	a = namingMissing(a)
 	discardLogs(t)
 	t.Run("Idempotency", a.testIdempotency)
 	t.Run("Idempotency shares its responses with By", a.testSameAsBy)
@@ -88,7 +91,7 @@ func (a Idempotency[K, O, M]) serveContract(t *testing.T, s Service) Call {
 }
 
 func (a Idempotency[K, O, M]) start(t *testing.T, handle func(Handling) error, middlewares ...M) *service {
-	return start(t, "HTTP/1.1", a.Mount(middlewares, handle))
+	return start(t, "HTTP/1.1", a.Mount(middlewares, func(h Handling) error { return handle(failingOnMissing(t, h)) }))
 }
 
 // countRuns returns a handler that responds with the number of its run.

@@ -11,7 +11,7 @@ type Key struct {
 }
 
 // Keys are the key functions of an adapter. Every HTTP adapter must set all of them in its
-// adapter_test.go, or Make panics.
+// adapter_test.go.
 type Keys[K any] struct {
 	Param, Query, Header, Cookie, Form, JSON func(name string) K
 	Int, UUID                                func(key K) K
@@ -23,6 +23,7 @@ type Keys[K any] struct {
 
 // Make returns the adapter's key function for k.
 func (ks Keys[K]) Make(k Key) K {
+	ks = namingMissing(ks)
 	parts := make([]K, len(k.Of))
 	for i, part := range k.Of {
 		parts[i] = ks.Make(part)
@@ -42,11 +43,15 @@ func (ks Keys[K]) Make(k Key) K {
 		return ks.Join(parts...)
 	case "custom":
 		return ks.Custom(k.Custom)
-	default:
-		return map[string]func(string) K{
-			"param": ks.Param, "query": ks.Query, "header": ks.Header, "cookie": ks.Cookie, "form": ks.Form, "json": ks.JSON,
-		}[k.From](k.Name)
 	}
+
+	byName, known := map[string]func(string) K{
+		"param": ks.Param, "query": ks.Query, "header": ks.Header, "cookie": ks.Cookie, "form": ks.Form, "json": ks.JSON,
+	}[k.From]
+	if !known {
+		panic("adaptertest: Keys.Make has no case for the key function " + k.From)
+	}
+	return byName(k.Name)
 }
 
 func byParam(name string) Key           { return Key{From: "param", Name: name} }

@@ -293,7 +293,7 @@ func stalledBody(t *testing.T, h HTTP) {
 		if h.Buffered && key.From == "param" {
 			continue // a streamed body is left to the handler
 		}
-		server := httptest.NewUnstartedServer(h.Mount(t, Route{
+		server := httptest.NewUnstartedServer(h.mount(t, Route{
 			Method: http.MethodPost, Path: "/o/:id", Key: key, Options: HTTPOptions{Options: Options{Locker: locktest.New(t)}},
 			Handler: func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) },
 		}))
@@ -364,7 +364,7 @@ func (h HTTP) table(t *testing.T, proto string, requests []request) {
 	for _, q := range requests {
 		t.Run(q.name, func(t *testing.T) {
 			q.check(t, func(route Route, target string) reply {
-				handler := h.Mount(t, route)
+				handler := h.mount(t, route)
 				current.Store(&handler)
 				return service.do(t.Context(), http.MethodPost, target, q.header, strings.NewReader(q.body))
 			})
@@ -383,7 +383,7 @@ func (h HTTP) tableInMemory(t *testing.T, requests []request) {
 					r.Header = q.header.Clone()
 				}
 				w := httptest.NewRecorder()
-				h.Mount(t, route).ServeHTTP(w, r)
+				h.mount(t, route).ServeHTTP(w, r)
 				return reply{status: w.Code, header: w.Header(), body: w.Body.String()}
 			})
 		})

@@ -24,6 +24,7 @@ func (c Contract) RunMarks(t *testing.T) {
 
 // RunMarks runs the cases of [Contract.RunMarks], and those that only HTTP has.
 func (a Idempotency[K, O, M]) RunMarks(t *testing.T) {
+	a = namingMissing(a)
 	a.contract().RunMarks(t)
 	t.Run("a notification that fails with 200", a.testFailedNotification)
 	t.Run("marks reach every middleware", a.testMarksReachEveryMiddleware)

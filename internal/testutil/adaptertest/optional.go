@@ -31,6 +31,7 @@ func (c Contract) RunOptional(t *testing.T) {
 
 // RunOptional runs the cases of [Contract.RunOptional], and those that only HTTP has.
 func (a Idempotency[K, O, M]) RunOptional(t *testing.T) {
+	a = namingMissing(a)
 	a.contract().RunOptional(t)
 	t.Run("absent, invalid and misplaced values", a.testOptionalValues)
 	t.Run("Optional changes no key", a.testOptionalChangesNoKey)
@@ -259,6 +260,7 @@ func (a Idempotency[K, O, M]) testKeylessUpload(t *testing.T) {
 // RunKeylessContext checks that an access log around a request that passes without a key sees the
 // context that it would see without the lock. mount is as in [RunSuccess].
 func RunKeylessContext(t *testing.T, mount func(chain []Link) http.Handler) {
+	mount = chainMount(mount).namingMissing(t)
 	lock := Link{IsKeyless: true, Lock: HTTPOptions{Options: Options{Locker: locktest.New(t), Replay: keep}}}
 	var before, after context.Context
 	accessLog := Link{Step: func(a Actions) {

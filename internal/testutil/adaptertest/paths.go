@@ -22,6 +22,7 @@ var pathCases = []httpCase{
 
 // RunPaths runs the cases that depend on the router, so an adapter calls it for each of the router's settings.
 func RunPaths(t *testing.T, h HTTP) {
+	requireEntries(t, "HTTP.Levels", h.Levels)
 	discardLogs(t)
 	t.Run("keys", func(t *testing.T) { keys(t, h, "HTTP/1.1") })
 	for _, c := range pathCases {
@@ -79,7 +80,7 @@ func FuzzPath(f *testing.F, h HTTP) {
 // keyOfPath returns a function that reports the key that the adapter reads from a path.
 func keyOfPath(t *testing.T, h HTTP) func(path string) string {
 	locker := &keyRecorder{Locker: noOpLocker}
-	handler := h.Mount(t, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}},
+	handler := h.mount(t, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"), Options: HTTPOptions{Options: Options{Locker: locker}},
 		Handler: func(http.ResponseWriter, *http.Request) error { return nil }})
 	return func(path string) string {
 		handler.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, path, nil))

@@ -77,7 +77,7 @@ func multipartOf(fields ...string) string {
 }
 
 // RunReading checks with random requests that the key is what the handler reads, in every way of
-// newReadingCheck, and that a request that names one order is not rejected.
+// reading it, and that a request that names one order is not rejected.
 func RunReading(t *testing.T, h HTTP) {
 	discardLogs(t)
 	read := newReadingCheck(t, h)
@@ -120,8 +120,9 @@ func FuzzReading(f *testing.F, h HTTP) {
 var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}
 
 // newReadingCheck returns a function that sends a request to every pair of a key function and a way of
-// newReadingCheck, compares key and value, and returns the key functions that admitted the request.
+// reading, compares key and value, and returns the key functions that admitted the request.
 func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string {
+	requireEntries(t, "HTTP.Accessors", h.Accessors)
 	locker := &keyRecorder{Locker: noOpLocker}
 	var found string
 	var failed error
@@ -132,6 +133,7 @@ func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string
 	}
 	var pairs []pair
 	for _, way := range h.Accessors {
+		way = failingOnMissing(t, way)
 		for from := range strings.FieldsSeq(way.With) {
 			var routes []Route
 			for _, method := range methods {
@@ -139,7 +141,7 @@ func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string
 					Options: HTTPOptions{Options: Options{Locker: locker}},
 					Handler: func(_ http.ResponseWriter, r *http.Request) error { found, failed = way.Read(r); return nil }})
 			}
-			pairs = append(pairs, pair{from, way, h.Mount(t, routes...)})
+			pairs = append(pairs, pair{from, way, h.mount(t, routes...)})
 		}
 	}
 	return func(t *testing.T, w rawRequest) (admitted []string) {

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/httplock"
 	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
@@ -27,6 +29,7 @@ var RejectionCases = Feature{
 	http: []httpCase{
 		{"problems", problemResponses},
 		{"error handler", errorHandler},
+		{"a client that has left gets a bare 499", clientGone},
 	},
 	redis: []redisCase{{"the server is down", redisIsDown}},
 }
@@ -94,6 +97,20 @@ func errorHandler(t *testing.T, h HTTP, proto string) {
 	writes = false
 	if r := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); r.status != http.StatusConflict {
 		t.Errorf("a handler that writes nothing: %+v, want 409", r)
+	}
+}
+
+func clientGone(t *testing.T, h HTTP, _ string) {
+	service := h.mount(t, Route{Method: http.MethodPost, Path: "/o/:id", Key: byParam("id"),
+		Options: HTTPOptions{Options: Options{Locker: RefusingLocker(context.Canceled)}},
+		Handler: func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) }})
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	w := httptest.NewRecorder()
+	service.ServeHTTP(w, httptest.NewRequestWithContext(ctx, http.MethodPost, "/o/1", nil))
+	if w.Code != httplock.StatusClientGone || w.Body.Len() != 0 {
+		t.Errorf("got %d %q, want 499 without a body", w.Code, w.Body)
 	}
 }
 

@@ -52,7 +52,7 @@ func whatIsStored(t *testing.T, h HTTP, proto string) {
 		w.Header().Set("X-Request-Id", fmt.Sprint(requests))
 		w.Header().Set("Vary", "Origin")
 		w.Header().Set("X-Outer", "gone")
-		h.Mount(t, route).ServeHTTP(w, r)
+		h.mount(t, route).ServeHTTP(w, r)
 	}))
 	post := func() reply { return service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil) }
 	first, second := post(), post()
@@ -84,7 +84,7 @@ func sameRequest(t *testing.T, h HTTP, proto string) {
 	})
 	route.Options.MaxBody = 1000
 	route.Method = http.MethodPost
-	mounted := h.Mount(t, route)
+	mounted := h.mount(t, route)
 	service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("parsed") != "" {
 			_ = r.PostFormValue("csrf") // a middleware further out takes the body
@@ -159,7 +159,7 @@ func withoutBody(t *testing.T, h HTTP, proto string) {
 		var runs atomic.Int32
 		route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error { runs.Add(1); return handler(w, r) })
 		route.Method = method
-		mounted := h.Mount(t, route)
+		mounted := h.mount(t, route)
 		service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { mounted.ServeHTTP(noEmptyWrites{w, t}, r) }))
 		send := func() reply { return service.do(t.Context(), method, "/o/1", withKey("k"), nil) }
 		first, second := send(), send()
@@ -215,7 +215,7 @@ func compressedOutside(t *testing.T, h HTTP, proto string) {
 		return err
 	})
 	route.Method = http.MethodPost
-	mounted := h.Mount(t, route)
+	mounted := h.mount(t, route)
 	service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Accept-Encoding") != "gzip" {
 			mounted.ServeHTTP(w, r)
@@ -354,7 +354,7 @@ func addedHeaderValues(t *testing.T, h HTTP, proto string) {
 		return respond(w, nil)
 	})
 	route.Method = http.MethodPost
-	mounted := h.Mount(t, route)
+	mounted := h.mount(t, route)
 	service := start(t, proto, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Request-Id", r.Header.Get("Id"))
 		w.Header().Set("X-Echoed-Id", r.Header.Get("Id"))
@@ -411,6 +411,7 @@ func handlerSeesSubmission(t *testing.T, h HTTP, proto string) {
 
 // RunReplayHeader checks WithReplayHeader.
 func (a Idempotency[K, O, M]) RunReplayHeader(t *testing.T) {
+	a = namingMissing(a)
 	discardLogs(t)
 	service := a.start(t, countRuns(), a.Idempotency(a.user(), keep, a.on(locktest.New(t), a.WithReplayHeader("x-cache-hit"))...))
 	for _, want := range []string{"", "true"} {
@@ -419,4 +420,17 @@ func (a Idempotency[K, O, M]) RunReplayHeader(t *testing.T) {
 			t.Errorf("%+v, want X-Cache-Hit: %s", got, want)
 		}
 	}
+}
+
+// RunReplayByParam checks that ByParam refuses WithReplay, and shows what to write instead in the
+// package pkg.
+func (a Idempotency[K, O, M]) RunReplayByParam(t *testing.T, pkg string) {
+	a = namingMissing(a)
+	want := fmt.Sprintf(`%[1]s.By(%[1]s.Join(user, %[1]s.Header("Idempotency-Key")), %[1]s.WithReplay(`, pkg)
+	defer func() {
+		if got := fmt.Sprint(recover()); !strings.Contains(got, want) {
+			t.Errorf("the panic is %s, want one with %s", got, want)
+		}
+	}()
+	a.ByParam("order", a.Options.Replay(keep))
 }

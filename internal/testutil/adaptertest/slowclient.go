@@ -280,7 +280,7 @@ func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handle
 		Handler: func(w http.ResponseWriter, r *http.Request) error { handler(w, r); return nil }}
 	replayed := route
 	replayed.Path, replayed.Options.Replay = "/replay/:order", keep
-	server.Handler = outerBodyReader(h.Mount(t, route, replayed))
+	server.Handler = outerBodyReader(h.mount(t, route, replayed))
 	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	go func() { _ = server.Serve(listener) }()
 	transport := &http.Transport{Protocols: server.Protocols, ExpectContinueTimeout: time.Hour,

@@ -16,35 +16,6 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// Link is one element of a chain of handlers: Step if that is set, and otherwise a lock on the
-// parameter "id".
-type Link struct {
-	Step func(Actions)
-	Lock HTTPOptions
-	// IsKeyless makes the lock's key an optional header that the request lacks.
-	IsKeyless bool
-}
-
-// Actions are what a middleware or handler can do, each in the way that is usual in its framework.
-// One that the framework lacks is nil.
-type Actions struct {
-	Next       func() // runs the rest of the chain
-	Context    func() context.Context
-	SetContext func(context.Context)
-	Self       context.Context     // the framework's own context, if that is a context.Context
-	Writer     http.ResponseWriter // the writer when the step began
-	SetWriter  func(http.ResponseWriter)
-
-	NoteStatus func(status int) // chooses a status without sending it
-	NoContent  func(status int)
-	JSON       func(status int)
-	Error      func(error) // the service responds 500 to it, unless a response was sent
-	Abort      func()
-	DropErrors func() // as if the service had no error middleware
-
-	MarkDone, MarkFailed func()
-}
-
 // What a retry gets. Under a cooldown, replayed stands for completed.
 const (
 	runsAgain = "runs again"
@@ -86,6 +57,7 @@ var successCases = []successCase{
 	{name: "202, error", in: bothEchos, handler: do(noContent(202), fail), client: 202, retry: completed},
 	{name: "202, error", in: "gin fiber", handler: do(noContent(202), fail), client: 500, retry: runsAgain},
 	{name: "204, error", in: bothEchos, handler: do(noContent(204), fail), client: 204, retry: replayed},
+	{name: "303, error", in: bothEchos, handler: do(noContent(303), fail), client: 303, retry: replayed},
 	{name: "200, error", in: bothEchos, handler: do(noContent(200), fail), client: 200, retry: runsAgain},
 	{name: "outer delays the status; 202, error", in: bothEchos, outer: delayStatus,
 		handler: do(noContent(202), fail), client: 202, retry: completed},
@@ -157,13 +129,11 @@ var successCases = []successCase{
 // names in everywhere. mount returns a service with the chain at POST /:id, which responds 500 to a
 // panic.
 func RunSuccess(t *testing.T, framework string, mount func(chain []Link) http.Handler) {
-	if !slices.Contains(strings.Fields(everywhere), framework) {
-		t.Fatalf("unknown framework %q", framework)
-	}
-	Post(mount([]Link{{Step: sendJSON(200)}}), "/1", "") // a framework's own goroutines must start outside of synctest
+	requireFramework(t, framework)
+	Post(chainMount(mount).namingMissing(t)([]Link{{Step: sendJSON(200)}}), "/1", "") // a framework's own goroutines must start outside of synctest
 
 	for _, c := range successCases {
-		if !slices.Contains(strings.Fields(c.in), framework) {
+		if !isAmong(framework, c.in) {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {
@@ -175,7 +145,8 @@ func RunSuccess(t *testing.T, framework string, mount func(chain []Link) http.Ha
 	}
 }
 
-func (c successCase) run(t *testing.T, mount func([]Link) http.Handler, options Options) {
+func (c successCase) run(t *testing.T, mount chainMount, options Options) {
+	mount = mount.namingMissing(t)
 	options.Locker = locktest.New(t)
 	chain := []Link{{Lock: HTTPOptions{Options: options}}}
 	if c.outer != nil {

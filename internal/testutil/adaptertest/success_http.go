@@ -91,7 +91,7 @@ func innerRefusal(t *testing.T, h HTTP, proto string) {
 	locks := locktest.New(t)
 	inner := Route{Method: http.MethodPost, Path: "/o/:id", Key: named("order", byParam("id")), Options: HTTPOptions{Options: Options{Locker: locks}},
 		Handler: func(w http.ResponseWriter, _ *http.Request) error { return respond(w, nil) }}
-	within := h.Mount(t, inner)
+	within := h.mount(t, inner)
 	outer := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		within.ServeHTTP(struct{ http.ResponseWriter }{w}, r) // as many middlewares wrap it
 		return nil

@@ -1,9 +1,0 @@
-package connectlock_test
-
-import (
-	"testing"
-
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
-)
-
-func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunRPC(t, suiteAdapters) }

@@ -1,9 +1,0 @@
-package echo5lock_test
-
-import (
-	"testing"
-
-	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
-)
-
-func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunHTTP(t, adapter) }

@@ -1,7 +1,0 @@
-package echolock_test
-
-import "testing"
-
-func TestIdempotency(t *testing.T) { api.RunIdempotency(t) }
-
-func TestFailOpen(t *testing.T) { api.RunFailOpen(t) }

@@ -1,0 +1,64 @@
+package ginlock_test
+
+import (
+	"testing"
+
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
+)
+
+// These tests run the shared suite on the adapter as adapter_test.go describes it.
+
+func TestLock(t *testing.T) { adaptertest.LockCases.RunHTTP(t, adapter) }
+
+func TestChain(t *testing.T) { adaptertest.RunChain(t, "gin", mountChain) }
+
+func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunHTTP(t, adapter) }
+
+func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter) }
+
+func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter) }
+
+func TestKeys_Requests(t *testing.T) { adaptertest.RunKeys(t, adapter) }
+
+func TestKeys_Optional(t *testing.T) { api.RunOptional(t) }
+
+func TestKeys_OptionalKeepsContext(t *testing.T) { adaptertest.RunKeylessContext(t, mountChain) }
+
+// The engine's ways to find parameters: a resource has one key in all of them.
+func TestKeys_Paths(t *testing.T) {
+	for name, set := range engines {
+		t.Run(name, func(t *testing.T) { adaptertest.RunPaths(t, onEngine(set)) })
+	}
+}
+
+func FuzzPath(f *testing.F) { adaptertest.FuzzPath(f, onEngine(engines["UseRawPath"])) }
+
+func FuzzPathUndecoded(f *testing.F) {
+	adaptertest.FuzzPath(f, onEngine(engines["escaped, undecoded"]))
+}
+
+func TestBody(t *testing.T) { adaptertest.BodyCases.RunHTTP(t, adapter) }
+
+func TestBody_SlowClients(t *testing.T) { adaptertest.RunSlow(t, adapter) }
+
+func TestCooldown(t *testing.T) { adaptertest.CooldownCases.RunHTTP(t, adapter) }
+
+func TestReplay(t *testing.T) { adaptertest.ReplayCases.RunHTTP(t, adapter) }
+
+func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
+
+func TestReplay_Fingerprints(t *testing.T) { api.RunFingerprints(t) }
+
+func TestReplay_ByParamPanics(t *testing.T) { api.RunReplayByParam(t, "ginlock") }
+
+func TestIdempotency(t *testing.T) { api.RunIdempotency(t) }
+
+func TestSuccess(t *testing.T) { adaptertest.SuccessCases.RunHTTP(t, adapter) }
+
+func TestSuccess_Marks(t *testing.T) { api.RunMarks(t) }
+
+func TestSuccess_Rule(t *testing.T) { adaptertest.RunSuccess(t, "gin", mountChain) }
+
+func TestFailOpen(t *testing.T) { api.RunFailOpen(t) }
+
+func TestStreaming(t *testing.T) { adaptertest.StreamingCases.RunHTTP(t, adapter) }
