@@ -29,7 +29,7 @@ func TestRejection_CustomErrorHandler(t *testing.T) {
 		c.Logger().Error("request failed", "error", err)
 		var httpErr *echo.HTTPError
 		if !errors.As(err, &httpErr) {
-			t.Errorf("%T", err)
+			t.Errorf("the error handler got a %T, want an *echo.HTTPError", err)
 			return
 		}
 		_ = c.HTML(echo.StatusCode(err), "<p>"+httpErr.Message)
@@ -43,7 +43,7 @@ func TestRejection_CustomErrorHandler(t *testing.T) {
 	}
 	if w.Code != http.StatusConflict || w.Header().Get("Retry-After") != "1" ||
 		!strings.Contains(w.Header().Get("Content-Type"), "html") || !strings.Contains(w.Body.String(), refusal.Title) {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+		t.Errorf("got %d %v %s, want 409 with Retry-After 1 and the refusal's title in HTML", w.Code, w.Header(), w.Body)
 	}
 	if !strings.Contains(logged.String(), "id:1") {
 		t.Errorf("the log does not say why: %s", &logged)
@@ -59,7 +59,7 @@ func TestRejection_DefaultErrorHandler(t *testing.T) {
 	w := adaptertest.Post(e, "/o/1", "")
 	if w.Code != http.StatusConflict || w.Header().Get("Content-Type") != "application/problem+json" ||
 		!strings.Contains(w.Body.String(), httplock.TypeBusy) {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+		t.Errorf("got %d %v %s, want 409 with a problem of the type Busy", w.Code, w.Header(), w.Body)
 	}
 }
 
@@ -94,6 +94,6 @@ func TestRejection_BehindAWrappedWriter(t *testing.T) {
 	e.POST("/o/:id", ok, echo5lock.ByParam("id", withRefusingLocker(core.ErrNotAcquired), echo5lock.WithErrorHandler(
 		func(c *echo.Context, _ error) error { return c.String(http.StatusConflict, "mine") })))
 	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusConflict || w.Body.String() != "mine" {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want the error handler's 409 and only its body", w.Code, w.Body)
 	}
 }

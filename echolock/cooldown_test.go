@@ -22,7 +22,7 @@ func TestCooldown_FailureOnRawWriter(t *testing.T) {
 	}, echolock.ByParam("id", echolock.WithLocker(locktest.New(t)), echolock.WithCooldown(time.Minute)))
 	for range 2 {
 		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusBadGateway {
-			t.Errorf("%d %s", w.Code, w.Body)
+			t.Errorf("got %d %s, want the handler's 502 each time", w.Code, w.Body)
 		}
 	}
 }
@@ -40,7 +40,7 @@ func TestCooldown_RewrittenPath(t *testing.T) {
 	mux := http.NewServeMux()
 	mux.Handle("/", e)
 	if w := adaptertest.Post(mux, "/o/1", ""); w.Code != http.StatusOK {
-		t.Error(w.Code)
+		t.Errorf("the first request got %d, want 200", w.Code)
 	}
 	if w := adaptertest.Post(mux, "/api/o/1", ""); w.Code != http.StatusConflict {
 		t.Errorf("once more by another name: %d", w.Code)

@@ -24,7 +24,7 @@ func TestRejection_CustomErrorHandler(t *testing.T) {
 		got = err
 		var httpErr *echo.HTTPError
 		if !errors.As(err, &httpErr) {
-			t.Errorf("%T", err)
+			t.Errorf("the error handler got a %T, want an *echo.HTTPError", err)
 			return
 		}
 		_ = c.HTML(httpErr.Code, "<p>"+fmt.Sprint(httpErr.Message))
@@ -38,7 +38,7 @@ func TestRejection_CustomErrorHandler(t *testing.T) {
 	}
 	if w.Code != http.StatusConflict || w.Header().Get("Retry-After") != "1" ||
 		!strings.Contains(w.Header().Get("Content-Type"), "html") || !strings.Contains(w.Body.String(), refusal.Title) {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+		t.Errorf("got %d %v %s, want 409 with Retry-After 1 and the refusal's title in HTML", w.Code, w.Header(), w.Body)
 	}
 }
 
@@ -69,6 +69,6 @@ func TestRejection_RawWriter(t *testing.T) {
 		return nil
 	})))
 	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusConflict || w.Body.String() != "mine\n" {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want the error handler's 409 and only its body", w.Code, w.Body)
 	}
 }

@@ -97,6 +97,6 @@ func TestRoutes_MethodWithoutRoute(t *testing.T) {
 	w := httptest.NewRecorder()
 	e.ServeHTTP(w, httptest.NewRequest(echo.RouteNotFound, "/shop/x", nil))
 	if w.Code != http.StatusNotFound {
-		t.Error(w.Code)
+		t.Errorf("got status %d, want 404", w.Code)
 	}
 }

@@ -201,7 +201,7 @@ func TestFailover_RenewalStoresLeaseOnNewMaster(t *testing.T) {
 		c.mu.Unlock()
 		time.Sleep(10 * time.Second)
 		if err := lease.Context().Err(); err != nil {
-			t.Error(context.Cause(lease.Context()))
+			t.Errorf("the lease ended with %v, want it to outlast the failover", context.Cause(lease.Context()))
 		}
 		if _, err := newEngine(t, c).Acquire(t.Context(), "a1"); !errors.Is(err, core.ErrNotAcquired) {
 			t.Errorf("another process gets %v", err)

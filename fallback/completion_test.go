@@ -52,7 +52,7 @@ func TestComplete_DuringOutage(t *testing.T) {
 				_, err := locks.Acquire(t.Context(), key)
 				var busy *core.NotAcquiredError
 				if !errors.As(err, &busy) || !busy.Completed || string(busy.Result) != "result" {
-					t.Errorf("%s, %s: %v", who, key, err)
+					t.Errorf("%s: Acquire(%q) returned %v, want completed with the stored result", who, key, err)
 				}
 			}
 		}
@@ -243,7 +243,7 @@ func TestComplete_InTwoProcessesKeepsLongerTime(t *testing.T) {
 			locks := newEngine(t, fallback.Wrap(s))
 			openBreaker(t, s, locks, down)
 			if err := acquire(t, locks, "order:42").ReleaseAfter(t.Context(), keep); err != nil {
-				t.Error(i, err)
+				t.Errorf("process %d: ReleaseAfter during the outage: %v", i, err)
 			}
 		}
 		s.set("", none)

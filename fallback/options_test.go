@@ -33,7 +33,7 @@ func TestWithPolicy_Allow(t *testing.T) {
 		c := acquire(t, locks, "k") // they exclude nobody
 		for _, lease := range []*core.Lease{a, b, c} {
 			if err := lease.Context().Err(); err != nil {
-				t.Error(context.Cause(lease.Context()))
+				t.Errorf("a lease ended with %v, want all three to be held", context.Cause(lease.Context()))
 			}
 			release(t, lease)
 		}

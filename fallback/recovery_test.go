@@ -181,7 +181,7 @@ func TestResync_AfterHang(t *testing.T) {
 					t.Fatalf("%d is held, and another process gets %v, %v", i, l, err)
 				}
 				if err := lease.Context().Err(); err != nil {
-					t.Fatalf("%d: %v", i, context.Cause(lease.Context()))
+					t.Fatalf("lease %d ended with %v, want it to be held", i, context.Cause(lease.Context()))
 				}
 			}
 			time.Sleep(time.Second)

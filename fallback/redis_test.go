@@ -42,7 +42,7 @@ func TestRedis_HangsAndKeepsData(t *testing.T) {
 		for _, lease := range leases {
 			awaitBusy(t, elsewhere, lease.Key())
 			if cause := context.Cause(lease.Context()); cause != nil {
-				t.Fatalf("%s: %v", lease.Key(), cause)
+				t.Fatalf("the lease on %s ended with %v, want it to be held", lease.Key(), cause)
 			}
 		}
 		time.Sleep(300 * time.Millisecond)
@@ -286,7 +286,7 @@ func TestRedis_ClusterMasterDies(t *testing.T) {
 	testwait.Until(t, "all breakers are closed", func() bool { return b.(*fallback.Backend).State() == gobreaker.StateClosed })
 	for _, lease := range leases {
 		if err := lease.Context().Err(); err != nil {
-			t.Errorf("%s: %v", lease.Key(), context.Cause(lease.Context()))
+			t.Errorf("the lease on %s ended with %v, want it to be held", lease.Key(), context.Cause(lease.Context()))
 		}
 		awaitBusy(t, elsewhere, lease.Key())
 		release(t, lease)

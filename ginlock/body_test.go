@@ -25,11 +25,11 @@ func TestBody_Replaced(t *testing.T) {
 	}, ginlock.By(ginlock.JSON("id"), locks), func(c *gin.Context) {
 		var got struct{ Role string }
 		if err := c.ShouldBindBodyWith(&got, binding.JSON); err != nil || got.Role != "guest" {
-			t.Errorf("%+v, %v", got, err)
+			t.Errorf("the handler read %+v, %v; want the replaced role, guest", got, err)
 		}
 	})
 	if w := adaptertest.Post(engine, "/o/1", `{"id":7,"role":"admin"}`); w.Code != http.StatusOK {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 200", w.Code, w.Body)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestBody_CacheReplaced(t *testing.T) {
 		}
 	})
 	if w := adaptertest.Post(engine, "/o/1", `{"id":7}`); w.Code != http.StatusOK {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 200", w.Code, w.Body)
 	}
 }
 
@@ -62,6 +62,6 @@ func TestBody_CacheIsCapped(t *testing.T) {
 	})
 	engine.POST("/o", ginlock.By(ginlock.JSON("id"), ginlock.WithLocker(locktest.New(t)), ginlock.WithMaxBody(5)), func(*gin.Context) {})
 	if w := adaptertest.Post(engine, "/o", `{"id":1}`); w.Code != http.StatusRequestEntityTooLarge {
-		t.Errorf("%d", w.Code)
+		t.Errorf("a cached body over the limit got %d, want 413", w.Code)
 	}
 }

@@ -39,7 +39,7 @@ func TestKeys_BodyBytesKey(t *testing.T) {
 			}
 		})
 		if w := adaptertest.Post(engine, "/o", body); w.Code != http.StatusOK {
-			t.Errorf("%d %s", w.Code, w.Body)
+			t.Errorf("got %d %s, want 200", w.Code, w.Body)
 		}
 	}
 }

@@ -26,6 +26,6 @@ func TestLeaseLost_InnerWriterLeftInPlace(t *testing.T) {
 		}
 	}, func(c *gin.Context) { _ = c.Error(core.ErrLost) })
 	if w := adaptertest.Post(engine, "/o/1", ""); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), "interrupted") {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 503 for an interrupted request", w.Code, w.Body)
 	}
 }

@@ -39,7 +39,7 @@ func TestRejection_ErrorMiddleware(t *testing.T) {
 		engine.POST("/o/:id", render, ginlock.ByParam("id", withRefusingLocker(q.err)), func(*gin.Context) { t.Error("the handler has run") })
 		w := adaptertest.Post(engine, "/o/1", "")
 		if body := w.Body.String(); w.Code != q.status || !strings.Contains(body, q.body) || strings.Count(body, "{") != 1 {
-			t.Errorf("%v: %d %s", q.err, w.Code, body)
+			t.Errorf("%v: got %d %s, want %d and one JSON object with %s", q.err, w.Code, body, q.status, q.body)
 		}
 	}
 }
@@ -53,6 +53,6 @@ func TestRejection_ErrorHandlerIsAborted(t *testing.T) {
 		c.String(-1, "mine")
 	})), func(*gin.Context) { t.Error("the handler has run") })
 	if w := adaptertest.Post(engine, "/o/1", ""); w.Code != http.StatusServiceUnavailable || w.Body.String() != "mine" {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 503 with the error handler's body", w.Code, w.Body)
 	}
 }

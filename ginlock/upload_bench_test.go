@@ -117,7 +117,7 @@ func BenchmarkWholeUpload(b *testing.B) {
 				w := httptest.NewRecorder()
 				r.Body = io.NopCloser(bytes.NewReader(body))
 				if service.ServeHTTP(w, r); w.Code != http.StatusOK {
-					b.Fatal(w.Code, w.Body)
+					b.Fatalf("got %d %s, want 200", w.Code, w.Body)
 				}
 			}
 		})

@@ -91,7 +91,7 @@ func TestKeys_FieldInAllSyntaxes(t *testing.T) {
 	key := grpclock.Named("order", grpclock.Field("order.id"))
 	for _, syntax := range syntaxes {
 		if got, err := key(context.Background(), payRequest(t, shopFile(syntax), order("42"))); got != "order:42" {
-			t.Errorf("%s: %q, %v", syntax, got, err)
+			t.Errorf("%s: got the key %q, %v; want order:42", syntax, got, err)
 		}
 	}
 }

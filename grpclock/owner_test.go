@@ -124,7 +124,7 @@ func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
 					"stream": waitForEnd(warehouse.openFollow(ctx, order("42"))),
 				} {
 					if c.shared && err != nil {
-						t.Errorf("%s: %v", kind, err)
+						t.Errorf("the %s call failed with %v, want it to share the caller's lock", kind, err)
 					} else if !c.shared {
 						wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 					}

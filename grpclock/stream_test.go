@@ -155,7 +155,7 @@ func TestStream_LocksByMetadataBeforeHandler(t *testing.T) {
 				t.Fatal(err)
 			}
 			if err := waitForEnd(first); err != nil || len(started) != 0 {
-				t.Fatal(err, len(started))
+				t.Fatalf("the first stream ended with %v, and %d other handlers started; want no error and none", err, len(started))
 			}
 		})
 	}

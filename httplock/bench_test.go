@@ -48,7 +48,7 @@ func BenchmarkBody(b *testing.B) {
 				mux.ServeHTTP(w, r)
 			}
 			if w.Code != http.StatusOK {
-				b.Fatal(w.Code)
+				b.Fatalf("got status %d, want 200", w.Code)
 			}
 		})
 	}

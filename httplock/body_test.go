@@ -23,7 +23,7 @@ func TestBody_RestoredBetweenLocks(t *testing.T) {
 	lock := httplock.By(httplock.JSON("order"), httplock.WithLocker(locktest.New(t)))
 	handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if got, err := io.ReadAll(r.Body); string(got) != body || err != nil {
-			t.Errorf("%q, %v", got, err)
+			t.Errorf("the handler read %q, %v; want %q", got, err, body)
 		}
 	})
 	reading := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -32,7 +32,7 @@ func TestBody_RestoredBetweenLocks(t *testing.T) {
 	})
 	w := httptest.NewRecorder()
 	if lock(reading).ServeHTTP(w, httptest.NewRequest("POST", "/", strings.NewReader(body))); w.Code != http.StatusOK {
-		t.Errorf("%d %s", w.Code, w.Body)
+		t.Errorf("got %d %s, want 200", w.Code, w.Body)
 	}
 }
 
@@ -64,7 +64,7 @@ func TestBody_ResponseWhileItIsRead(t *testing.T) {
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusUnauthorized {
-		t.Error(res.Status)
+		t.Errorf("got status %s, want the handler's 401", res.Status)
 	}
 }
 

@@ -136,7 +136,7 @@ func getJSON(t *testing.T, h http.Handler, target string) (all debugJSON) {
 		t.Errorf("type %q", got)
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &all); err != nil {
-		t.Fatalf("%v: %s", err, w.Body)
+		t.Fatalf("decoding the response: %v\n%s", err, w.Body)
 	}
 	return all
 }
@@ -160,21 +160,21 @@ func TestDebugJSON(t *testing.T) {
 	h := httplock.DebugHandler(locks)
 	all := getJSON(t, h, "/")
 	if len(all.Leases) != 2 || len(all.Waiting) != 1 || len(all.Losses) != 1 || len(all.Breakers) != 0 {
-		t.Fatalf("%+v", all)
+		t.Fatalf("got %+v, want 2 leases, 1 wait queue, 1 loss and no breaker", all)
 	}
 	if l := all.Leases[0]; l.Key != "order:42" || l.Kind != "exclusive" || l.Label != "web-1" || l.Count != 2 || !l.Renewed ||
 		l.Degraded || l.Fence != lease.Fence() || l.Remaining <= 0 || l.Remaining > 10 || l.Age < 0 || l.Since.IsZero() {
-		t.Errorf("%+v", l)
+		t.Errorf("the first lease is %+v, want web-1's exclusive, renewed lease on order:42, held twice, with its fence and times", l)
 	}
 	if l := all.Leases[1]; l.Key != "report" || l.Kind != "shared" || l.Label != "nightly" || l.Renewed || l.Request != tracetest.TraceID {
-		t.Errorf("%+v", l)
+		t.Errorf("the second lease is %+v, want nightly's shared lease on report, not renewed, with its trace ID", l)
 	}
 	if w := all.Waiting[0]; w.Key != "order:42" || w.Count != 12 || len(w.Line) != 10 || w.Line[9].Label != "web-1" ||
 		len(w.Line[9].Request) != len(tracetest.TraceID) || w.Line[9].Since.IsZero() || w.Line[9].Age < 0 {
-		t.Errorf("%+v", w)
+		t.Errorf("the wait queue is %+v, want 12 waiters for order:42, of which 10 are listed with label, trace ID and times", w)
 	}
 	if l := all.Losses[0]; l.Key != "gone" || l.Reason != "forced" || l.At.IsZero() || l.Label != "web-1" || l.Request != tracetest.TraceID {
-		t.Errorf("%+v", l)
+		t.Errorf("the loss is %+v, want web-1's forced loss of the key gone, with its time and trace ID", l)
 	}
 	listedWaiter := all.Waiting[0].Line[0].Request // Only ten of the twelve are listed.
 	if all = getJSON(t, h, "/?q=night"); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Waiting)+len(all.Losses) != 0 {
@@ -251,7 +251,7 @@ func TestDebugEscapes(t *testing.T) {
 		}
 	}
 	if all := getJSON(t, h, "/"); len(all.Leases) != len(hostile) || all.Leases[0].Key != hostile[0] {
-		t.Errorf("%+v", all.Leases)
+		t.Errorf("got the leases %+v, want %d, the first with the key %q", all.Leases, len(hostile), hostile[0])
 	}
 	if n := len(body); n > 200_000 {
 		t.Errorf("%d bytes", n)
@@ -296,7 +296,7 @@ func TestDebugRedacts(t *testing.T) {
 	for _, accept := range []string{browser, "application/json"} {
 		body := page(t, h, "/", accept).Body.String()
 		if strings.Contains(body, "smith") || strings.Count(body, "patient:…") < 3 {
-			t.Errorf("%s: %s", accept, body)
+			t.Errorf("Accept %s: want the key redacted in at least 3 places and shown in none, got %s", accept, body)
 		}
 	}
 	if all := getJSON(t, h, "/?q=smith"); len(all.Leases)+len(all.Waiting) != 0 {
@@ -325,7 +325,7 @@ func TestDebugOnlyReads(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(method, "/", nil))
 		if w.Code != want || want == 405 && w.Header().Get("Allow") != "GET, HEAD" {
-			t.Errorf("%s: %d", method, w.Code)
+			t.Errorf("%s got %d with Allow %q, want %d, and with 405 GET, HEAD", method, w.Code, w.Header().Get("Allow"), want)
 		}
 	}
 	defer func() {

@@ -20,7 +20,7 @@ func TestRejection_RefusalOf(t *testing.T) {
 	} {
 		r := httplock.RefusalOf(context.Background(), err)
 		if r.Status != want || !errors.Is(r, err) || r.Type == "" || r.Title == "" || (r.RetryAfter > 0) != (want == 409 || want == 503) {
-			t.Errorf("%v: %+v", err, r)
+			t.Errorf("RefusalOf(%v) = %+v, want %d with the cause, a type and a title, and RetryAfter only for 409 and 503", err, r, want)
 		}
 	}
 }

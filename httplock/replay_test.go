@@ -25,7 +25,7 @@ func TestReplay_BrokenFormParsedByOuterMiddleware(t *testing.T) {
 		w := httptest.NewRecorder()
 		httplock.By(key, httplock.WithLocker(locktest.New(t)), httplock.WithReplay(time.Hour))(ok).ServeHTTP(w, r)
 		if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "multipart form is incomplete") {
-			t.Errorf("%d %s", w.Code, w.Body)
+			t.Errorf("got %d %s, want 400 for an incomplete form", w.Code, w.Body)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func TestReplay_WithMaxReplayZero(t *testing.T) {
 		}
 	}
 	if info, err := locks.Inspect(context.Background(), "key:1"); err != nil || !info.Completed || info.Answer != 0 {
-		t.Errorf("%+v, %v", info, err)
+		t.Errorf("Inspect returned %+v, %v; want a completed key without a stored response", info, err)
 	}
 }
 

@@ -26,7 +26,7 @@ func TestList_DistantServer(t *testing.T) {
 	proxy := server.Proxy(t)
 	proxy.Latency(600 * time.Millisecond) // so that the first Inspect on a connection times out
 	if out, err := lockctl(t, proxy.Addr(), "", "ls"); err != nil || strings.Count(out, "order:") != 20 {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("ls returned %v, want 20 orders in:\n%s", err, out)
 	}
 }
 
@@ -49,7 +49,7 @@ func TestConnect_ClientCertificate(t *testing.T) {
 	} {
 		out, err := lockctl(t, addr, "", append(c.flags, "ls")...)
 		if c.wantErr == "" && out != "no locks\n" || !strings.Contains(fmt.Sprint(err), c.wantErr) {
-			t.Errorf("%v: %v, %s", c.flags, err, out)
+			t.Errorf("ls with %v returned %v and printed %q; want the error %q, or without one no locks", c.flags, err, out, c.wantErr)
 		}
 	}
 }
@@ -57,6 +57,6 @@ func TestConnect_ClientCertificate(t *testing.T) {
 func TestVersion_NeedsNoServer(t *testing.T) {
 	var out bytes.Buffer
 	if err := run(t.Context(), []string{"-version"}, nil, &out, &out); err != nil || !strings.HasPrefix(out.String(), "lockctl ") {
-		t.Errorf("%v, %s", err, &out)
+		t.Errorf("-version returned %v and printed %q, want lockctl and its version", err, &out)
 	}
 }

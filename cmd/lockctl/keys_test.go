@@ -56,7 +56,7 @@ func TestForce_AmbiguousKey(t *testing.T) {
 		}
 		for _, text := range []string{`"a\\\\b"`, "shop:1"} {
 			if out, err := lockctl(t, addr, "", "-yes", "force", text); err != nil || !strings.HasPrefix(out, text+": free") {
-				t.Errorf("%s: %v\n%s", text, err, out)
+				t.Errorf("force %s returned %v, want that key reported as free in:\n%s", text, err, out)
 			}
 		}
 	})

@@ -64,7 +64,7 @@ func mustAcquire(t *testing.T, locks *core.Locks, key string, opts ...core.Optio
 func TestList_AllModes(t *testing.T) {
 	withRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
 		if out, err := lockctl(t, addr, "", "ls"); err != nil || out != "no locks\n" {
-			t.Errorf("%v, %s", err, out)
+			t.Errorf("ls returned %v and printed %q, want no locks", err, out)
 		}
 		mustAcquire(t, locks, "order:42", core.WithTracer(tracetest.Request))
 		for range 3 {
@@ -84,7 +84,7 @@ func TestList_AllModes(t *testing.T) {
 		out, err := lockctl(t, addr, "", "ls")
 		lines := strings.Split(strings.TrimSpace(out), "\n")
 		if err != nil || len(lines) != 5 {
-			t.Fatalf("%v\n%s", err, out)
+			t.Fatalf("ls returned %v, want 5 lines in:\n%s", err, out)
 		}
 		for i, pattern := range []string{
 			`^KEY +KIND +HOLDER +AGE +LEFT +WAIT +REQUEST$`,
@@ -98,13 +98,13 @@ func TestList_AllModes(t *testing.T) {
 			}
 		}
 		if out, err := lockctl(t, addr, "", "ls", "sto"); err != nil || strings.Count(out, "\n") != 2 || !strings.Contains(out, "stock:7") {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("ls sto returned %v, want only the heading and stock:7 in:\n%s", err, out)
 		}
 		var entries []entry
 		out, err = lockctl(t, addr, "", "ls", "order:", "-json") // Flags may follow the command.
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &entries)); err != nil || len(entries) != 1 || entries[0].Key != "order:42" ||
 			entries[0].Holders[0].Request != tracetest.TraceID || entries[0].Holders[0].Remaining <= 0 {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("ls -json returned %v, want only order:42, with its holder's trace ID and remaining time, in:\n%s", err, out)
 		}
 	})
 }
@@ -162,14 +162,14 @@ func startWaiter(t *testing.T, rdb *redis.Client, key string, opts ...core.Optio
 func TestShowAndForce_HeldKey(t *testing.T) {
 	withRedis(t, func(t *testing.T, addr string, rdb *redis.Client, locks *core.Locks) {
 		if out, err := lockctl(t, addr, "", "show", "order:42"); !errors.Is(err, errNotHeld) || !strings.Contains(out, "free") {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("show returned %v, want errNotHeld and a free key in:\n%s", err, out)
 		}
 		if _, err := lockctl(t, addr, "", "-yes", "force", "order:42"); !errors.Is(err, errNotHeld) {
 			t.Error(err)
 		}
 		lease := mustAcquire(t, locks, "order:\n42", core.WithTracer(tracetest.Request))
 		if out, err := lockctl(t, addr, "", "show", `order:\n42`); err != nil || !strings.Contains(out, "waiting  none in other processes\n") {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("show returned %v, want no waiters in:\n%s", err, out)
 		}
 		const next = "a3ce929d0e0e47364bf92f3577b34da6"
 		stop := startWaiter(t, rdb, "order:\n42", core.WithLabel("web-2/\x1b815"), core.WithTracer(tracetest.Note("00-"+next+"-00f067aa0ba902b7-01")))
@@ -184,7 +184,7 @@ func TestShowAndForce_HeldKey(t *testing.T) {
 		out, err = lockctl(t, addr, "", "-json", "show", `order:\n42`)
 		if err := errors.Join(err, json.Unmarshal([]byte(out), &shown)); err != nil || shown.Waiters != 1 || len(shown.Line) != 1 ||
 			shown.Line[0].Label != "web-2/\x1b815" || shown.Line[0].Request != next || time.Since(shown.Line[0].Since) > time.Minute {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("show -json returned %v, want one waiter with its label, request and time in:\n%s", err, out)
 		}
 		if out, _ := lockctl(t, addr, "", "-prefix", "", "show", `order:\n42`); !strings.Contains(out, ` -prefix shop: show "order:\n42"`) {
 			t.Errorf("no hint with the prefix: %s", out)
@@ -192,21 +192,21 @@ func TestShowAndForce_HeldKey(t *testing.T) {
 		stop()
 		for _, input := range []string{"", "no\n", "y\n"} {
 			if out, err := lockctl(t, addr, input, "force", `order:\n42`); err == nil || !strings.Contains(out, "web-1/4711") {
-				t.Errorf("%q: %v\n%s", input, err, out)
+				t.Errorf("force with the input %q returned %v, want an error, and the holder in:\n%s", input, err, out)
 			}
 		}
 		if lease.Context().Err() != nil {
 			t.Fatal("released without confirmation")
 		}
 		if out, err := lockctl(t, addr, "yes\n", "force", `order:\n42`); err != nil || !strings.Contains(out, "free\n") {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("a confirmed force returned %v, want a free key in:\n%s", err, out)
 		}
 		if info, err := locks.Inspect(t.Context(), "order:\n42"); err != nil || info.Held {
-			t.Errorf("%+v, %v", info, err)
+			t.Errorf("after force, Inspect returned %+v, %v; want a free key", info, err)
 		}
 		mustAcquire(t, locks, "b")
 		if out, err := lockctl(t, addr, "", "-yes", "-json", "force", "b"); err != nil || out != `{"forced":true,"key":"b"}`+"\n" {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("force -json returned %v, want only the key b as forced in:\n%s", err, out)
 		}
 	})
 }
@@ -272,11 +272,11 @@ func TestShow_CompletedKey(t *testing.T) {
 			out, err := lockctl(t, addr, "", args...)
 			if err != nil || strings.Contains(out, "secret") || !strings.Contains(out, "web-1/4711") ||
 				!strings.Contains(out, "6 bytes") && !strings.Contains(out, `"answer":6,`) {
-				t.Errorf("%v\n%s", err, out)
+				t.Errorf("show returned %v, want the label and the result's size, but not the result, in:\n%s", err, out)
 			}
 		}
 		if out, err := lockctl(t, addr, "no\n", "force", "report"); err == nil || !strings.Contains(out, "runs the work again") {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("a declined force returned %v, want an error, and a warning that the work runs again in:\n%s", err, out)
 		}
 	})
 }
@@ -312,7 +312,7 @@ func TestShow_SimilarKeys(t *testing.T) {
 		var shown entry
 		out, _ = lockctl(t, addr, "", "-json", "show", "order:42")
 		if err := json.Unmarshal([]byte(out), &shown); err != nil || len(shown.Similar) != 3 || shown.Similar[2] != (hint{Prefix: "shop:", jsonKey: jsonKey{Key: "orders:42"}, Label: "web-1/4711", Completed: true}) {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("decoding show -json returned %v, want 3 similar keys, the last the completed orders:42, in:\n%s", err, out)
 		}
 		if out, _ := lockctl(t, addr, "", "show", "42"); strings.Count(out, ":42   #") != 4 {
 			t.Errorf("a value alone should find all that end in it:\n%s", out)
@@ -333,7 +333,7 @@ func TestForce_NamesTheCooldownKey(t *testing.T) {
 		want := "lockctl -redis " + addr + " -prefix shop: show \"" + operation + "\"   # held by web-1/4711\n"
 		if out, err := lockctl(t, addr, "", "-yes", "force", "order:42"); err != nil || !strings.HasPrefix(out, "order:42: free\n") ||
 			!strings.HasSuffix(out, "done:\n\n  "+want) {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("force returned %v, want order:42 free and then the hint %q in:\n%s", err, want, out)
 		}
 		if err := payment.ReleaseAfter(t.Context(), time.Minute); err != nil {
 			t.Fatal(err)
@@ -341,11 +341,11 @@ func TestForce_NamesTheCooldownKey(t *testing.T) {
 		want = strings.Replace(want, "held", "done", 1)
 		for _, word := range []string{"show", "force"} {
 			if out, err := lockctl(t, addr, "", word, "order:42"); !errors.Is(err, errNotHeld) || !strings.Contains(out, want) {
-				t.Errorf("%s: %v\n%s", word, err, out)
+				t.Errorf("%s returned %v, want errNotHeld and the hint %q in:\n%s", word, err, want, out)
 			}
 		}
 		if out, err := lockctl(t, addr, "", "-yes", "force", operation); err != nil || out != `"`+operation+`"`+": free\n" {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("force of the cooldown's key returned %v, want only that key as free in:\n%s", err, out)
 		}
 	})
 }
@@ -367,7 +367,7 @@ func TestWatch_PrintsChanges(t *testing.T) {
 		}
 		err := run(ctx, []string{"-redis", addr, "-prefix", "shop:", "-json", "-every", "100ms", "watch"}, nil, out, out)
 		if err != nil || !strings.Contains(out.all[0], `"order:42"`) || out.all[1] != "[]\n" {
-			t.Errorf("%v, %q", err, out.all)
+			t.Errorf("watch returned %v and printed %q, want order:42 and then an empty list", err, out.all)
 		}
 	})
 }
@@ -385,7 +385,7 @@ func TestWatch_SurvivesAnOutage(t *testing.T) {
 	}
 	err := run(ctx, []string{"-redis", server.Addr(), "-json", "-every", "100ms", "watch"}, nil, out, out)
 	if err != nil || len(out.all) < 2 || !strings.HasPrefix(out.all[1], "lockctl: ") {
-		t.Errorf("%v, %q", err, out.all)
+		t.Errorf("watch returned %v and printed %q, want it to print the outage's error and go on", err, out.all)
 	}
 }
 
@@ -414,7 +414,7 @@ func TestUsage_ShowsNoPassword(t *testing.T) {
 	for _, arg := range []string{"-h", "-x", "lss"} {
 		var stderr bytes.Buffer
 		if err := run(t.Context(), []string{arg}, nil, &stderr, &stderr); strings.Contains(stderr.String(), "secret") {
-			t.Errorf("%s: %v\n%s", arg, err, &stderr)
+			t.Errorf("lockctl %s returned %v, want no password in:\n%s", arg, err, &stderr)
 		}
 	}
 	if err := run(t.Context(), []string{"ls"}, nil, io.Discard, io.Discard); err == nil || !strings.Contains(err.Error(), addr) {
@@ -428,7 +428,7 @@ func TestUsage_InvalidArguments(t *testing.T) {
 		{}, {"list"}, {"show"}, {"show", "a", "b"}, {"force", ""}, {"ls", "a", "b"}, {"-every", "1ms", "watch"}, {"-x", "ls"},
 	} {
 		if out, err := lockctl(t, addr, "", args...); !errors.Is(err, errUsage) || !strings.Contains(out, "lockctl [flags] ls") {
-			t.Errorf("%v: %v\n%s", args, err, out)
+			t.Errorf("lockctl %v returned %v, want errUsage and the usage in:\n%s", args, err, out)
 		}
 	}
 }
@@ -440,7 +440,7 @@ func TestPrefix_WithoutSeparator(t *testing.T) {
 			var stdout, stderr bytes.Buffer
 			err := run(t.Context(), []string{"-redis", addr, "-prefix", prefix, "ls"}, nil, &stdout, &stderr)
 			if err != nil || stdout.String() != "no locks\n" || strings.Contains(stderr.String(), "-prefix "+prefix+":") != hint {
-				t.Errorf("%q: %v, %s%s", prefix, err, &stdout, &stderr)
+				t.Errorf("ls with the prefix %q returned %v and printed %q and %q; want no locks, and a hint: %v", prefix, err, &stdout, &stderr, hint)
 			}
 		}
 	})
@@ -462,7 +462,7 @@ func TestShow_RedLockNode(t *testing.T) {
 			return nodes[0].Exists(t.Context(), "shop:order:42").Val() == 1
 		})
 		if out, err := lockctl(t, first.Addr(), "", "show", "order:42"); err != nil || !strings.Contains(out, "request  "+want) {
-			t.Errorf("%v\n%s", err, out)
+			t.Errorf("show returned %v, want the request %s in:\n%s", err, want, out)
 		}
 		if err := lease.Release(t.Context()); err != nil {
 			t.Error(err)
@@ -556,12 +556,12 @@ func TestPrintTable_FitsTheTerminal(t *testing.T) {
 			}
 		}
 		if !strings.Contains(out.String(), "…") || !strings.Contains(out.String(), info.Key+"\n") {
-			t.Error(out.String())
+			t.Errorf("width %d: want a shortened cell and the whole key in:\n%s", width, out.String())
 		}
 	}
 	var out bytes.Buffer // no terminal, so nothing is cut
 	if err := printLocks(&out, []core.Info{info, info, info}, 1); err != nil || !strings.HasSuffix(out.String(), "… and 2 more\n") ||
 		!strings.Contains(out.String(), info.Key) || !strings.Contains(out.String(), tracetest.TraceID) {
-		t.Errorf("%v\n%s", err, out.String())
+		t.Errorf("printLocks returned %v, want one whole row and a count of 2 more in:\n%s", err, out.String())
 	}
 }

@@ -108,7 +108,7 @@ func TestNewInterceptor_DoesNotLock(t *testing.T) {
 		"interceptor on a client": s.client("/shop.Orders/Ping", connect.WithInterceptors(lock)),
 	} {
 		if _, err := client.CallUnary(t.Context(), newRequest("42")); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: the call failed with %v, want it to pass without a lock", name, err)
 		}
 	}
 	_, err := s.client(methodPay).CallUnary(t.Context(), newRequest("42"))

@@ -50,7 +50,7 @@ func BenchmarkOverhead(b *testing.B) {
 					handle(&ctx)
 				}
 				if status := ctx.Response.StatusCode(); status != fiber.StatusCreated {
-					b.Error(status)
+					b.Errorf("got status %d, want 201", status)
 				}
 			})
 		}

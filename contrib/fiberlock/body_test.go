@@ -35,7 +35,7 @@ func TestBody_HandlerStillGetsAStream(t *testing.T) {
 	}{{"/json", `{"order":42}`, 200}, {"/upload?order=42", large, 200}, {"/json", large[:200], 413}} {
 		for _, body := range []io.Reader{strings.NewReader(c.body), io.MultiReader(strings.NewReader(c.body))} {
 			if got := s.do("POST", c.target, body); got.status != c.status || c.status == 200 && got.body != c.body {
-				t.Errorf("%s, %T: %d %.100s", c.target, body, got.status, got.body)
+				t.Errorf("%s, %T: got %d %.100s, want %d, and with 200 the request's body", c.target, body, got.status, got.body, c.status)
 			}
 		}
 	}

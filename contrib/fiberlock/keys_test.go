@@ -54,7 +54,7 @@ func TestKeys_FiberReadsMoreThanNetHTTP(t *testing.T) {
 	} {
 		got := s.do(cmp.Or(c.method, "POST"), c.target, strings.NewReader(c.body), append(c.header, "Content-Type", c.contentType)...)
 		if got.status != c.want || c.want == http.StatusOK && got.body != "order:42" {
-			t.Errorf("%+v: %+v", c, got)
+			t.Errorf("%+v: got %+v, want %d, and with 200 the key order:42", c, got, c.want)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestKeys_CalledByAHandler(t *testing.T) {
 	})
 
 	if got := serve(t, app).do("POST", "/a", strings.NewReader(`{"order":42}`)); got.body != core.JoinKey("shop:a", "order:42") {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want the joined key of shop:a and order:42", got)
 	}
 }
 

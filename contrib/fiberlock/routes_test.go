@@ -122,6 +122,6 @@ func TestRoutes_AddedAfterUse(t *testing.T) {
 	app.Post("/orders/:order", showKey)
 	app.RebuildTree()
 	if got := s.post("/orders/42"); got.body != "order:42" {
-		t.Errorf("%+v", got)
+		t.Errorf("the added route responded %+v, want the key order:42", got)
 	}
 }

@@ -190,7 +190,7 @@ func TestRenewal_RetriedInTime(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		for _, lease := range leases {
 			if err := context.Cause(lease.Context()); err != nil {
-				t.Errorf("%s: %v", lease.Key(), err)
+				t.Errorf("the lease on %s ended with %v, want it to be held", lease.Key(), err)
 			}
 		}
 		release(t, leases...)

@@ -169,7 +169,7 @@ func (f *fixture) supportedModes() map[string][]core.Option {
 		case errors.Is(err, core.ErrInvalidOption):
 			delete(supported, name)
 		default:
-			f.Fatalf("%s: %v", name, err)
+			f.Fatalf("Acquire in the mode %s returned %v, want a lease or ErrInvalidOption", name, err)
 		}
 	}
 	return supported

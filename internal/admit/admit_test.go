@@ -101,13 +101,13 @@ func TestRefuseKey(t *testing.T) {
 	var g Guard
 	v := g.RefuseKey(context.Background(), secret)
 	if v.Reason != BadKey || !errors.Is(v, secret) || !errors.Is(v, core.ErrInvalidKey) || v.Text() == "" {
-		t.Errorf("%+v", v)
+		t.Errorf("RefuseKey returned %+v, want BadKey with a text, wrapping the cause and ErrInvalidKey", v)
 	}
 	if v := g.RefuseKey(context.Background(), core.ErrUnavailable); v.Reason != BadKey {
-		t.Errorf("%+v", v)
+		t.Errorf("RefuseKey(ErrUnavailable) returned %+v, want BadKey", v)
 	}
 	if v := g.RefuseKey(endedBy(nil), context.Canceled); v.Reason != Gone {
-		t.Errorf("%+v", v)
+		t.Errorf("RefuseKey after the client has left returned %+v, want Gone", v)
 	}
 }
 
@@ -133,7 +133,7 @@ func TestRelease(t *testing.T) {
 			defer cancel()
 			admission, v := g.Enter(under, pay)
 			if v != nil {
-				t.Fatal(v)
+				t.Fatalf("Enter was rejected: %v", v)
 			}
 			if c.lose {
 				if err := locks.ForceRelease(ctx, "pay "+c.name); err != nil {
@@ -161,7 +161,7 @@ func TestRelease_ResponseTooLarge(t *testing.T) {
 	g := Guard{Locker: locktest.New(t), Replay: time.Minute}
 	admission, v := g.Enter(context.Background(), Request{Key: "submission"})
 	if v != nil {
-		t.Fatal(v)
+		t.Fatalf("Enter was rejected: %v", v)
 	}
 	concludeAndRelease(admission, true, make([]byte, core.MaxResult+1))
 	if _, v = g.Enter(context.Background(), Request{Key: "submission"}); v == nil || v.Reason != Completed {
@@ -181,7 +181,7 @@ func TestCooldown_NeverOnResource(t *testing.T) {
 	for _, operation := range []string{"pay", "cancel"} {
 		admission, v := g.Enter(t.Context(), Request{Key: "order:42", Operation: operation})
 		if v != nil {
-			t.Fatalf("%s: %+v", operation, v)
+			t.Fatalf("Enter for %s was rejected: %+v", operation, v)
 		}
 		concludeAndRelease(admission, true, nil)
 	}
@@ -194,7 +194,7 @@ func TestConclude_LeaseLost(t *testing.T) {
 	g := &Guard{Locker: locks, RetryAfter: 3 * time.Second}
 	admission, v := g.Enter(ctx, Request{Key: "k"})
 	if v != nil {
-		t.Fatal(v)
+		t.Fatalf("Enter was rejected: %v", v)
 	}
 	defer admission.Release()
 	if v := admission.Conclude(Report{Err: context.Canceled}); v != nil {
@@ -212,10 +212,10 @@ func TestConclude_LeaseLost(t *testing.T) {
 	} {
 		v := admission.Conclude(Report{Err: err})
 		if (v != nil) != want {
-			t.Errorf("%v: %+v", err, v)
+			t.Errorf("Conclude(%v) returned %+v, want a rejection: %v", err, v, want)
 		}
 		if v != nil && (v.Reason != LeaseLost || !errors.Is(v, core.ErrLost) || v.RetryAfter != g.RetryAfter) {
-			t.Errorf("%v: %+v", err, v)
+			t.Errorf("Conclude(%v) returned %+v, want LeaseLost with ErrLost and the guard's RetryAfter", err, v)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestEnter_WriterInsideReader(t *testing.T) {
 	outer := Guard{Locker: locks, Acquire: []core.Option{core.WithShared()}}
 	admission, v := outer.Enter(t.Context(), Request{Key: "k"})
 	if v != nil {
-		t.Fatal(v)
+		t.Fatalf("the outer Enter was rejected: %v", v)
 	}
 	defer admission.Release()
 	inner := Guard{Locker: locks}
@@ -246,7 +246,7 @@ func TestEnter_OptionsAreNotShared(t *testing.T) {
 	})
 	admission, v := g.Enter(context.Background(), Request{Key: "k"})
 	if v != nil {
-		t.Fatal(v)
+		t.Fatalf("Enter was rejected: %v", v)
 	}
 	concludeAndRelease(admission, true, nil) // no lock was needed
 }
@@ -273,6 +273,6 @@ func TestEnter_DetachedDeadline(t *testing.T) {
 
 func TestEnter_EmptyKey(t *testing.T) {
 	if _, v := new(Guard).Enter(context.Background(), Request{}); v == nil || v.Reason != BadKey || !errors.Is(v, core.ErrInvalidKey) {
-		t.Errorf("%+v", v)
+		t.Errorf("Enter returned %+v, want BadKey with ErrInvalidKey", v)
 	}
 }

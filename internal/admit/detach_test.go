@@ -29,7 +29,7 @@ func TestRelease_LeavesNothingInALongLivedContext(t *testing.T) {
 
 		a, rejection := g.Enter(ctx, Request{Key: "k"})
 		if rejection != nil {
-			t.Fatal(rejection)
+			t.Fatalf("Enter was rejected: %v", rejection)
 		}
 		if _, rejection := g.Enter(ctx, Request{Key: "k"}); rejection == nil {
 			t.Fatal("a second request was admitted")

@@ -16,7 +16,7 @@ func enter(t *testing.T, ctx context.Context, g *Guard, r Request) *Admission {
 	t.Helper()
 	admission, rejection := g.Enter(ctx, r)
 	if rejection != nil {
-		t.Fatal(rejection)
+		t.Fatalf("Enter was rejected: %v", rejection)
 	}
 	t.Cleanup(admission.Release)
 	return admission

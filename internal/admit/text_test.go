@@ -14,11 +14,11 @@ func FuzzKey(f *testing.F) {
 	f.Fuzz(func(t *testing.T, a, b string) {
 		x, y := Key("n", a), Key("n", b)
 		if (a == b) != (x == y) {
-			t.Errorf("%q → %q, %q → %q", a, x, b, y)
+			t.Errorf("%q has the key %q and %q has %q, want equal keys exactly for equal values", a, x, b, y)
 		}
 		// After the escapes are removed, no colon or brace may remain.
 		if rest := strings.NewReplacer(`\\`, "", `\:`, "").Replace(x[len("n:"):]); strings.ContainsAny(rest, "{}:") {
-			t.Errorf("%q → %q", a, x)
+			t.Errorf("%q has the key %q, want no brace and no unescaped colon in its value", a, x)
 		}
 	})
 }

@@ -158,7 +158,7 @@ func field(t *testing.T, rdb *redis.Client, name string) (value int) {
 	}
 	_, rest, _ := strings.Cut(text, "\n"+name+":")
 	if _, err := fmt.Sscan(rest, &value); err != nil {
-		t.Fatalf("%s: %v", name, err)
+		t.Fatalf("reading %s from INFO: %v", name, err)
 	}
 	return value
 }

@@ -38,7 +38,7 @@ func TestRedLock_InvariantsHold(t *testing.T) {
 	}
 	for _, r := range models {
 		if f := explore(t, r); f != nil {
-			t.Errorf("%s:\n  %s", f.Invariant, strings.Join(f.Trace, "\n  "))
+			t.Errorf("the invariant %q is violated by:\n  %s", f.Invariant, strings.Join(f.Trace, "\n  "))
 		}
 	}
 }

@@ -107,7 +107,7 @@ func testExclusion(t *testing.T, redis *redistest.Server) {
 
 		finish <- struct{}{}
 		if got := await(t, results); got != paid(holder) {
-			t.Errorf("%s: %+v", holder, got)
+			t.Errorf("the holder %s got %+v, want %+v", holder, got, paid(holder))
 		}
 	}
 }

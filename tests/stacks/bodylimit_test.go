@@ -37,7 +37,7 @@ func TestEchoBodyLimit_ChunkedBodyGets413(t *testing.T) {
 			w := httptest.NewRecorder()
 			service.ServeHTTP(w, httptest.NewRequest(http.MethodPost, path, chunked))
 			if w.Code != http.StatusRequestEntityTooLarge {
-				t.Errorf("%s %s: %d %s", version, path, w.Code, w.Body)
+				t.Errorf("%s %s: got %d %s, want 413", version, path, w.Code, w.Body)
 			}
 		}
 	}

@@ -186,7 +186,7 @@ func TestEchoTimeout_ResponseAfterAnInnerDeadline(t *testing.T) {
 	}, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
 
 	if w := adaptertest.Post(e, "/pay/42", ""); w.Code != http.StatusGatewayTimeout || w.Body.String() != "too slow" {
-		t.Errorf("%d %q", w.Code, w.Body)
+		t.Errorf("got %d %q, want the handler's 504 and body", w.Code, w.Body)
 	}
 	if logged != "504 charge" {
 		t.Errorf("logged %q", logged)
@@ -218,7 +218,7 @@ func TestEchoTimeout_ResponseHooksRun(t *testing.T) {
 
 		w := adaptertest.Post(e, "/pay/42", "")
 		if got := fmt.Sprint(w.Header()["Outer"], w.Header()["Inner"], calls); got != "[402 charge] [402 charge] [Outer Inner]" {
-			t.Errorf("%s: %s", name, got)
+			t.Errorf("%s: the hooks saw %s, want [402 charge] in both, and the calls [Outer Inner]", name, got)
 		}
 	}
 }
@@ -238,7 +238,7 @@ func TestEchoTimeout_ConcurrentSet(t *testing.T) {
 	}, echoTimeout, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
 
 	if w := adaptertest.Post(e, "/pay/42", ""); w.Code != http.StatusCreated {
-		t.Errorf("%d %q", w.Code, w.Body)
+		t.Errorf("got %d %q, want 201", w.Code, w.Body)
 	}
 }
 
@@ -251,7 +251,7 @@ func TestEchoTimeout_QueryRewrittenInsideTheLock(t *testing.T) {
 	}, echoTimeout, echolock.ByParam("order", echolock.WithLocker(locktest.New(t))))
 
 	if w := adaptertest.Post(e, "/pay/42?currency=eur", ""); w.Body.String() != "EUR" {
-		t.Errorf("%d %q", w.Code, w.Body)
+		t.Errorf("got %d %q, want the rewritten currency EUR", w.Code, w.Body)
 	}
 }
 
@@ -321,7 +321,7 @@ func TestEchoInsideTimeoutHandler_WithSuccessStillApplies(t *testing.T) {
 	await(t, finished, "the handler")
 
 	if w := adaptertest.Post(e, "/pay/1", ""); w.Header().Get("Idempotency-Replayed") != "true" || w.Body.String() != "declined" {
-		t.Errorf("%d %v %s", w.Code, w.Header(), w.Body)
+		t.Errorf("the retry got %d %v %s, want a replay of the declined payment", w.Code, w.Header(), w.Body)
 	}
 }
 

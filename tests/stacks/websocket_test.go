@@ -48,7 +48,7 @@ func TestWebsocket(t *testing.T) {
 			defer server.Close()
 			conn, response, err := websocket.DefaultDialer.Dial(strings.Replace(server.URL, "http", "ws", 1)+"/orders/"+id, nil)
 			if err != nil {
-				t.Fatalf("%v: %+v", err, response)
+				t.Fatalf("opening the WebSocket: %v; the response is %+v", err, response)
 			}
 			_ = response.Body.Close()
 			defer conn.Close()
@@ -59,7 +59,7 @@ func TestWebsocket(t *testing.T) {
 				t.Error(err)
 			}
 			if _, message, err := conn.ReadMessage(); err != nil || string(message) != "hello" {
-				t.Errorf("%q, %v", message, err)
+				t.Errorf("read %q, %v; want the echo of hello", message, err)
 			}
 			lease, err := locks.Acquire(t.Context(), "order:"+id, core.WithWait(10*time.Second))
 			if err != nil {

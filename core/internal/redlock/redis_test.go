@@ -117,7 +117,7 @@ func TestRedis_PromotedReplicaCountsAsDataLoss(t *testing.T) {
 	newEnrolled(t, nodes, WithNodeTimeout(time.Second))
 	last := nodes[2]
 	if seen, err := last.Recall(t.Context()); err != nil || !seen.Enrolled {
-		t.Fatalf("%+v, %v", seen, err)
+		t.Fatalf("Recall returned %+v, %v; want Enrolled", seen, err)
 	}
 	set.Failover(t)
 	eventually(t, func() error {
@@ -304,7 +304,7 @@ func TestRedis_InvalidNodes(t *testing.T) {
 		"a server twice": twice,
 	} {
 		if err := New(Redis(nodes)).Check(); !errors.Is(err, driver.ErrInvalidOption) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Check returned %v, want ErrInvalidOption", name, err)
 		}
 	}
 

@@ -23,7 +23,7 @@ func TestCheck_InvalidConfiguration(t *testing.T) {
 		"maximum TTL":      New(five, WithMaxTTL(25*time.Hour)),
 	} {
 		if err := r.Check(); !errors.Is(err, driver.ErrInvalidOption) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Check returned %v, want ErrInvalidOption", name, err)
 		}
 		if err := r.Close(); err != nil {
 			t.Errorf("%s: close: %v", name, err)

@@ -105,7 +105,7 @@ func TestQuarantine_CountsFromLatestLoss(t *testing.T) {
 		rdb := s.Client()
 		for _, command := range all {
 			if err := rdb.Do(t.Context(), command...).Err(); err != nil {
-				t.Fatal(command, err)
+				t.Fatalf("running %v: %v", command, err)
 			}
 		}
 	}

@@ -16,6 +16,6 @@ func TestCopyBack(t *testing.T) {
 	}
 	CopyBack(outer, inner)
 	if outer.Pattern != inner.Pattern || outer.Form.Get("a") != "1" {
-		t.Errorf("%q, %v", outer.Pattern, outer.Form)
+		t.Errorf("the outer request has the pattern %q and the form %v, want %q and a=1", outer.Pattern, outer.Form, inner.Pattern)
 	}
 }

@@ -43,7 +43,7 @@ func BenchmarkOverhead(b *testing.B, bare http.Handler, locked func(o Options) h
 				c.handler.ServeHTTP(w, r)
 			}
 			if want := http.StatusConflict; (w.status == want) != (c.name == "refused") {
-				b.Error(w.status)
+				b.Errorf("got status %d, want 409 if and only if the key is held", w.status)
 			}
 		})
 	}

@@ -101,7 +101,7 @@ func waitersShareAConnection(t *testing.T, h HTTP, proto string) {
 	body := strings.Repeat("x", 200<<10)
 	wantServed := func(id string) {
 		if got := service.do(t.Context(), http.MethodPost, "/o/"+id, nil, strings.NewReader(body)); got.status != http.StatusCreated {
-			t.Errorf("%s: %+v", id, got)
+			t.Errorf("order %s: got %+v, want 201", id, got)
 		}
 	}
 	wantServed("first") // opens the connection that the others use
@@ -165,7 +165,7 @@ func bodyIsRestored(t *testing.T, h HTTP, proto string) {
 			"chunked":      io.MultiReader(strings.NewReader(body)),
 		} {
 			if got := service.do(t.Context(), http.MethodPost, "/o/7", jsonType, reader); got.status != http.StatusCreated {
-				t.Errorf("%v, %s: %+v", key, name, got)
+				t.Errorf("key %v, %s body: got %+v, want 201", key, name, got)
 			}
 		}
 	}

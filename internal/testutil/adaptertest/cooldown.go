@@ -102,7 +102,7 @@ func cooldownAndLock(t *testing.T, a Adapter) {
 		}
 		finish <- struct{}{}
 		if result := <-first; !result.handled() {
-			t.Errorf("%s: %+v", c.op, result)
+			t.Errorf("the first %s got %+v, want a success", c.op, result)
 		}
 	}
 }

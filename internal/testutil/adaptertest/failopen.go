@@ -74,7 +74,7 @@ func failsOpenInOutage(t *testing.T, c Contract) {
 	began := time.Now()
 	for range calls {
 		if result := call(t.Context(), "pay", "42"); !result.handled() || result.Replayed {
-			t.Fatalf("%+v", result)
+			t.Fatalf("in the outage: got %+v, want the handler to run", result)
 		}
 		if err := <-tracer.errs; !errors.Is(err, core.ErrUnavailable) {
 			t.Errorf("the tracer got %v", err)

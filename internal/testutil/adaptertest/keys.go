@@ -154,12 +154,12 @@ func keyInRedis(t *testing.T, h HTTP, server *redistest.Server) {
 		Handler: func(w http.ResponseWriter, r *http.Request) error {
 			key := t.Name() + ":id:42"
 			if n, err := rdb.Exists(r.Context(), key).Result(); n != 1 || err != nil {
-				t.Errorf("%s: %d, %v", key, n, err)
+				t.Errorf("EXISTS %s returned %d, %v while the handler runs; want 1", key, n, err)
 			}
 			return respond(w, nil)
 		}})
 	if got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); got.status != http.StatusCreated {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 201", got)
 	}
 }
 

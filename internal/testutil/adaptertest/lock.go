@@ -212,7 +212,7 @@ func waiterIsServed(t *testing.T, a Adapter) {
 	wait(t, locker.calls)
 	release(t, holder)
 	if result := <-results; !result.handled() {
-		t.Errorf("%+v", result)
+		t.Errorf("the waiter got %+v, want a success after the release", result)
 	}
 }
 
@@ -227,7 +227,7 @@ func noLease(t *testing.T, a Adapter) {
 		},
 	})
 	if result := call(t.Context(), "pay", "42"); !result.handled() {
-		t.Errorf("%+v", result)
+		t.Errorf("got %+v, want the handler to succeed with the call's context", result)
 	}
 }
 
@@ -256,7 +256,7 @@ func changedRequest(t *testing.T, h HTTP, proto string) {
 			return respond(w, nil)
 		}})
 	if got := service.do(t.Context(), http.MethodPost, "/o/1", jsonType, strings.NewReader(`{"id":1}`)); got.status != http.StatusCreated {
-		t.Errorf("%+v", got)
+		t.Errorf("got %+v, want 201", got)
 	}
 	wantFree(t, locks, "id:1")
 }

@@ -296,7 +296,7 @@ func keylessCallPasses(t *testing.T, c Contract) {
 
 	for range 2 {
 		if result := call(t.Context(), "pay", ""); !result.handled() || result.Replayed {
-			t.Fatalf("%+v", result)
+			t.Fatalf("a call without a key got %+v, want the handler to run each time", result)
 		}
 	}
 	if keys := locker.take(); len(keys) > 0 {

@@ -229,6 +229,6 @@ func trailingSlash(t *testing.T, h HTTP, proto string) {
 		}
 	}
 	if got.status == http.StatusInternalServerError {
-		t.Errorf("%+v", got)
+		t.Errorf("a trailing slash got %+v, want any status but 500", got)
 	}
 }

@@ -89,7 +89,7 @@ func errorHandler(t *testing.T, h HTTP, proto string) {
 		},
 	}})
 	if r := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); r.status != http.StatusTooManyRequests || r.body != "mine" {
-		t.Errorf("%+v", r)
+		t.Errorf("got %+v, want the error handler's 429 and body", r)
 	}
 	if !errors.Is(got, core.ErrNotAcquired) {
 		t.Errorf("the handler got %v", got)
@@ -168,7 +168,7 @@ func redisIsDown(t *testing.T, h HTTP, server *redistest.Server) {
 	a := h.onRedis(server)
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), RetryAfter: 3 * time.Second}, Handle: succeed})
 	if result := call(t.Context(), "pay", "42"); !result.handled() {
-		t.Fatalf("%+v", result)
+		t.Fatalf("while Redis is up: got %+v, want a success", result)
 	}
 	server.Kill()
 	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Unavailable || result.RetryAfter != 3*time.Second {

@@ -239,7 +239,7 @@ func compressedOutside(t *testing.T, h HTTP, proto string) {
 			t.Errorf("not compressed: %v", got.header)
 		}
 		if got.status != http.StatusOK || got.body != text || !strings.HasPrefix(got.header.Get("Content-Type"), "text/plain") {
-			t.Errorf("%s: %+v", accepts, got)
+			t.Errorf("Accept-Encoding %s: got %+v, want 200 with the handler's text as text/plain", accepts, got)
 		}
 	}
 }
@@ -256,7 +256,7 @@ func compressedInside(t *testing.T, h HTTP, proto string) {
 	for range 2 {
 		got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k", "Accept-Encoding", "gzip"), nil)
 		if got.status != http.StatusOK || got.header.Get("Content-Type") != "" && !h.Buffered || got.header.Get("Content-Encoding") != "gzip" {
-			t.Errorf("%+v", got)
+			t.Errorf("got %+v, want 200 in gzip, without a sniffed Content-Type", got)
 		}
 	}
 }
@@ -272,7 +272,7 @@ func typeSniffedAtFlush(t *testing.T, h HTTP, proto string) {
 	for range 2 {
 		got := service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil)
 		if got.body != "<html>" || !strings.HasPrefix(got.header.Get("Content-Type"), "text/plain") {
-			t.Errorf("%+v", got)
+			t.Errorf("got %+v, want the body <html> as text/plain", got)
 		}
 	}
 }

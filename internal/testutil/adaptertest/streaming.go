@@ -90,7 +90,7 @@ func upgrade(t *testing.T, h HTTP, proto string) {
 		r.Header.Set("Upgrade", "echo")
 		res, err := service.client.Transport.RoundTrip(r) // a client with a timeout would hide the connection
 		if err != nil || res.StatusCode != http.StatusSwitchingProtocols {
-			t.Fatalf("%+v, %v", res, err)
+			t.Fatalf("the upgrade got %+v, %v; want 101", res, err)
 		}
 		if got := service.do(t.Context(), http.MethodGet, "/o/42", nil, nil); got.status != http.StatusConflict {
 			t.Errorf("while connected: %+v, want 409", got)

@@ -201,7 +201,7 @@ func (b *Browser) Open(t *testing.T, url string, view View) *Page {
 	p.do("Emulation.setEmulatedMedia", object{"features": []object{{"name": "prefers-color-scheme", "value": scheme}}})
 	p.do("Emulation.setDeviceMetricsOverride", object{"width": view.Width, "height": view.Height, "deviceScaleFactor": 1, "mobile": view.Phone})
 	if failure := p.do("Page.navigate", object{"url": url})["errorText"]; failure != nil {
-		t.Fatalf("%s: %v", url, failure)
+		t.Fatalf("opening %s: %v", url, failure)
 	}
 	p.Want("document.readyState === 'complete' && location.href !== 'about:blank'")
 	return p
@@ -224,7 +224,7 @@ func (p *Page) Eval(expression string) any {
 	p.t.Helper()
 	result := p.do("Runtime.evaluate", object{"expression": expression, "returnByValue": true, "awaitPromise": true})
 	if failure, failed := result["exceptionDetails"]; failed {
-		p.t.Fatalf("%s: %v", expression, failure)
+		p.t.Fatalf("evaluating %s: %v", expression, failure)
 	}
 	return result["result"].(map[string]any)["value"]
 }

@@ -17,7 +17,7 @@ func TestForm_ParsedByOuterMiddleware(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := Form("f")(r); got != "body" || err != nil {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Form returned %q, %v; want the value body", got, err)
 	}
 }
 
@@ -33,7 +33,7 @@ func TestForm_ChangedByOuterMiddleware(t *testing.T) {
 	r.Body = io.NopCloser(strings.NewReader(body))
 
 	if got, err := Form("f")(r); got != "7" || err != nil {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("Form returned %q, %v; want the changed value 7", got, err)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestQuery_BodyThatIsNotBound(t *testing.T) {
 		r := httptest.NewRequest(c.method, "/?name=old", strings.NewReader(c.body))
 		r.Header.Set("Content-Type", c.contentType)
 		if got, err := Query("name")(r); got != "old" || err != nil {
-			t.Errorf("%+v: %q, %v", c, got, err)
+			t.Errorf("%+v: Query returned %q, %v; want the value old", c, got, err)
 		}
 	}
 }

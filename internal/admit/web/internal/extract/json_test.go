@@ -121,7 +121,7 @@ func TestJSONHash_EqualOnlyForEqualDocuments(t *testing.T) {
 
 	for _, body := range []string{"", " ", "a=1", `{"a":1`, `{"a":1}x`} {
 		if got, err := jsonHash(body); reasonOf(err) != admit.BadKey {
-			t.Errorf("%q: %s, %v", body, got, err)
+			t.Errorf("the hash of %q is %s, %v; want BadKey", body, got, err)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func FuzzJSON(f *testing.F) {
 		if err != nil {
 			var key *admit.KeyError
 			if !errors.As(err, &key) {
-				t.Fatalf("%q: %v", body, err)
+				t.Fatalf("the key of %q failed with %v, want a KeyError", body, err)
 			}
 			return
 		}
@@ -171,7 +171,7 @@ func TestJSON_RandomEncodings(t *testing.T) {
 			body := randomJSON(random, resource)
 			got, err := jsonKey("order.id", body)
 			if err != nil {
-				t.Fatalf("%s: %v", body, err)
+				t.Fatalf("the key of %s failed with %v, want it to be read", body, err)
 			}
 			if first == "" {
 				first = got
@@ -223,7 +223,7 @@ func BenchmarkJSONKilobyte(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		if v, err := jsonKey("order.id", body); err != nil || v != "4711" {
-			b.Fatal(v, err)
+			b.Fatalf("got the key %q, %v; want 4711", v, err)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestPrefetch(t *testing.T) {
 			c.change(r)
 		}
 		if err := prefetch(t, r, limit); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: prefetch failed: %v", name, err)
 		}
 		if ahead := body.n > 0; ahead != c.ahead {
 			t.Errorf("%s: read ahead: %v", name, ahead)

@@ -93,7 +93,7 @@ func TestRecorder(t *testing.T) {
 		}{httptest.NewRecorder(), httptest.NewRecorder()})
 		c.act(o.Writer())
 		if o.Status() != c.status || o.HasResponded() != c.responded {
-			t.Errorf("%s: %d, %v", c.name, o.Status(), o.HasResponded())
+			t.Errorf("%s: status %d, responded %v; want %d, %v", c.name, o.Status(), o.HasResponded(), c.status, c.responded)
 		}
 	}
 }

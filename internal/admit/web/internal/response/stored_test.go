@@ -27,7 +27,7 @@ func TestStoredResponse_Format(t *testing.T) {
 func TestParseStored_IgnoresUnknownAttributesAndCookies(t *testing.T) {
 	got, ok := parseStored([]byte("HTTP 200 later=1 inherited=A:9 inherited=B:-1\r\nA: 1\r\nset-cookie: a=b\r\n\r\n"))
 	if !ok || got.status != http.StatusOK || len(got.header) != 1 || len(got.ownValues("A"))+len(got.ownValues("B")) != 0 {
-		t.Errorf("%+v, %v", got, ok)
+		t.Errorf("parseStored returned %+v, %v; want 200 with only the header A, and no own values", got, ok)
 	}
 }
 
