@@ -22,24 +22,6 @@ const (
 	largeResult = 64 << 10
 )
 
-// release is one call of Release, after its local half.
-type release struct {
-	node  *node
-	hold  driver.Hold
-	after driver.After
-
-	isRetry     bool // the engine is repeating a completion that it could not store
-	breakerOpen bool
-	localOnly   bool // the remote backend never granted the hold
-	unsynced    bool // the remote backend may not have the hold
-
-	othersWait bool // the result so far
-	err        error
-}
-
-// completes reports whether the key is to stay blocked because its work is done.
-func (r *release) completes() bool { return r.after.Keep > 0 }
-
 var errReleaseTimeout = fmt.Errorf("%w: the backend did not confirm the release in time", driver.ErrInconclusive)
 
 // Release implements [driver.Backend]. It returns [driver.ErrLater] for a completion that cannot
@@ -51,110 +33,139 @@ func (b *Backend) Release(ctx context.Context, h driver.Hold, after driver.After
 	if h.Parked {
 		return b.callRelease(ctx, h, after)
 	}
-	r := release{hold: h, after: after, isRetry: after.Late}
 
 	// A goroutine would double the fallback's cost, so it is used only if the call could overrun.
 	if b.remoteIsBuiltIn {
-		if r.node = b.lockSyncedNode(h.Key, 0); r.node != nil {
-			return b.releaseAndUnlock(ctx, &r)
+		if n := b.lockSyncedNode(h.Key, 0); n != nil {
+			return b.releaseAndUnlock(ctx, n, h, after)
 		}
 	}
-	return b.releaseWithTimeout(ctx, r)
+	return b.releaseWithTimeout(ctx, h, after)
 }
 
-func (b *Backend) releaseWithTimeout(ctx context.Context, r release) (others bool, err error) {
+func (b *Backend) releaseWithTimeout(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+	var others bool
+	var err error
 	done := make(chan struct{})
 	stack.Go(func() {
 		defer close(done)
 
 		// During a resync, a merely local release would not learn that another process has taken the
 		// key, and would leave the key locked if this process exits.
-		r.node = b.lockSyncedNode(r.hold.Key, noTimeout)
-		r.othersWait, r.err = b.releaseAndUnlock(ctx, &r)
+		n := b.lockSyncedNode(h.Key, noTimeout)
+		others, err = b.releaseAndUnlock(ctx, n, h, after)
 	})
 
 	timer := time.NewTimer(releaseTimeout)
 	defer timer.Stop()
 	select {
 	case <-done:
-		return r.othersWait, r.err
+		return others, err
 	case <-timer.C:
 		return false, errReleaseTimeout
 	}
 }
 
-// releaseAndUnlock does the local half of r, unlocks b.mu, and does the remote half.
-func (b *Backend) releaseAndUnlock(ctx context.Context, r *release) (others bool, err error) {
-	r.breakerOpen = r.node.servesLocallyLocked()
-	own := b.holds.find(r.hold)
-	storedByResync := own != nil && own.completionStored
-	if r.isRetry && storedByResync && !r.breakerOpen {
+// releaseAndUnlock releases h in this process, unlocks b.mu, and then calls the remote backend if
+// that is needed. after.Late is set if the engine is repeating a completion that it could not store.
+func (b *Backend) releaseAndUnlock(ctx context.Context, n *node, h driver.Hold, after driver.After) (others bool, err error) {
+	own := b.holds.find(h)
+	switch {
+	case n.servesLocallyLocked():
+		return b.releaseInOutageAndUnlock(ctx, n, own, h, after)
+	case after.Late && own != nil && own.completionStored:
+		// A resync has stored the completion since the engine's last call.
 		b.removeLocked(own)
 		b.mu.Unlock()
 		return false, nil
+	case after.Keep > 0:
+		return b.completeAndUnlock(ctx, n, own, h, after)
+	default:
+		return b.freeAndUnlock(ctx, n, own, h, after)
 	}
-
-	b.releaseLocalLocked(ctx, r, own)
-	b.mu.Unlock()
-
-	switch {
-	case r.localOnly && !r.completes():
-		// The remote backend has nothing to free and nothing to store.
-	case !r.breakerOpen:
-		// Late stores the completion even if the backend does not have the hold.
-		r.after.Late = r.isRetry || r.completes() && r.unsynced
-		r.othersWait, r.err = b.releaseRemote(ctx, r.node, r.hold, r.after, false)
-	case !r.isRetry && !r.localOnly:
-		b.releaseBestEffort(ctx, r)
-	}
-
-	if r.mustRepeat() {
-		return r.othersWait, driver.ErrLater
-	}
-	return r.othersWait, r.err
 }
 
-// mustRepeat reports whether r is a completion that the remote backend does not have yet.
-func (r *release) mustRepeat() bool {
-	if !r.completes() {
-		return false
+// freeAndUnlock is a release without a completion, on a node that is available.
+func (b *Backend) freeAndUnlock(ctx context.Context, n *node, own *hold, h driver.Hold, after driver.After) (others bool, err error) {
+	state, others, err := b.releaseLocalLocked(ctx, own, h, after)
+	b.removeLocked(own)
+	b.mu.Unlock()
+
+	if state == localOnly {
+		return others, err // the remote backend has nothing to free
 	}
+	return b.releaseRemote(ctx, n, h, after, false)
+}
+
+// completeAndUnlock is a release with a completion, on a node that is available. The completion
+// stays queued until the remote backend has replied.
+func (b *Backend) completeAndUnlock(ctx context.Context, n *node, own *hold, h driver.Hold, after driver.After) (others bool, err error) {
+	isFirstCall := !after.Late
+	state, _, _ := b.releaseLocalLocked(ctx, own, h, after) // the remote backend's result counts
+	b.queueReleaseLocked(n, h, after)
+	b.mu.Unlock()
+
+	if state != stored {
+		after.Late = true // stores the completion even if the remote backend does not have the hold
+	}
+	others, err = b.releaseRemote(ctx, n, h, after, false)
 
 	// The first refusal of a local hold's completion is not final. The key's remote holder may be
 	// an abandoned attempt that is being rolled back.
-	refusedOnce := r.localOnly && !r.isRetry && !isReleased(r.err)
-	return r.breakerOpen || refusedOnce
+	if state == localOnly && isFirstCall && !isReleased(err) {
+		return others, driver.ErrLater
+	}
+	return others, err
 }
 
-// releaseLocalLocked ends the hold in this process, and queues what the remote backend must learn.
-// own is nil if the hold is not tracked.
-func (b *Backend) releaseLocalLocked(ctx context.Context, r *release, own *hold) {
-	_, failOpen := b.failOpen[r.hold.Owner]
-	delete(b.failOpen, r.hold.Owner)
-	r.localOnly = failOpen || own != nil && own.state == localOnly
-	r.unsynced = failOpen || own != nil && own.state != stored
-
-	if !failOpen {
-		r.othersWait, r.err = b.local.Release(ctx, r.hold, r.after)
-		if r.err != nil && r.breakerOpen {
-			r.after = driver.After{} // the hold had ended already, so nothing is stored
-		}
+// releaseInOutageAndUnlock is a release on a node whose calls are served locally. It queues what
+// the remote backend must learn, and has the engine repeat a completion.
+func (b *Backend) releaseInOutageAndUnlock(ctx context.Context, n *node, own *hold, h driver.Hold, after driver.After) (others bool, err error) {
+	isFirstCall := !after.Late
+	state, others, err := b.releaseLocalLocked(ctx, own, h, after)
+	if err != nil {
+		after = driver.After{} // the hold had ended already, so nothing is stored
 	}
 
-	if r.completes() || r.breakerOpen && !r.localOnly {
-		b.queueReleaseLocked(r.node, r.hold, r.after)
+	if after.Keep > 0 || state != localOnly {
+		b.queueReleaseLocked(n, h, after)
 	} else {
 		b.removeLocked(own)
 	}
+	b.mu.Unlock()
+
+	if isFirstCall && state != localOnly {
+		b.releaseBestEffort(ctx, n, h, after)
+	}
+	if after.Keep > 0 {
+		return others, driver.ErrLater
+	}
+	return others, err
 }
 
-// releaseBestEffort sends r to a node whose breaker is open, and waits briefly. A server that is
-// out of memory still deletes keys, and this process may exit before the node recovers.
-func (b *Backend) releaseBestEffort(ctx context.Context, r *release) {
+// releaseLocalLocked ends h in this process, and returns what the remote backend knew of it. own is
+// nil if the hold is not tracked. It then counts as stored, unless it has failed open.
+func (b *Backend) releaseLocalLocked(ctx context.Context, own *hold, h driver.Hold, after driver.After) (state syncState, others bool, err error) {
+	if _, failedOpen := b.failOpen[h.Owner]; failedOpen {
+		delete(b.failOpen, h.Owner)
+		return localOnly, false, nil
+	}
+
+	state = stored
+	if own != nil {
+		state = own.state
+	}
+	others, err = b.local.Release(ctx, h, after)
+	return state, others, err
+}
+
+// releaseBestEffort sends a release to a node whose breaker is open, and waits briefly. A server that
+// is out of memory still deletes keys, and this process may exit before the node recovers.
+func (b *Backend) releaseBestEffort(ctx context.Context, n *node, h driver.Hold, after driver.After) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_, _ = b.releaseRemote(context.WithoutCancel(ctx), r.node, r.hold, r.after, false)
+		_, _ = b.releaseRemote(context.WithoutCancel(ctx), n, h, after, false)
 	}()
 
 	select {
