@@ -42,7 +42,7 @@ type middleware struct {
 
 func newMiddleware(key KeyFunc, opts []Option) *middleware {
 	admit.RequireFunc("echo5lock.By", key)
-	m := &middleware{Settings: web.Defaults(), keyFuncs: keyFuncs{key: key}}
+	m := &middleware{Settings: web.DefaultsFor(key), keyFuncs: keyFuncs{key: key}}
 	for _, o := range opts {
 		o(m)
 	}

@@ -43,7 +43,7 @@ type middleware struct {
 
 func newMiddleware(key KeyFunc, opts []Option) *middleware {
 	admit.RequireFunc("echolock.By", key)
-	m := &middleware{Settings: web.Defaults(), keyFuncs: keyFuncs{key: key}}
+	m := &middleware{Settings: web.DefaultsFor(key), keyFuncs: keyFuncs{key: key}}
 	for _, o := range opts {
 		o(m)
 	}

@@ -46,7 +46,7 @@ type middleware struct {
 
 func newMiddleware(key KeyFunc, opts []Option) *middleware {
 	admit.RequireFunc("ginlock.By", key)
-	m := &middleware{Settings: web.Defaults(), keyFuncs: keyFuncs{key: key}}
+	m := &middleware{Settings: web.DefaultsFor(key), keyFuncs: keyFuncs{key: key}}
 	for _, o := range opts {
 		o(m)
 	}

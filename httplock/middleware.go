@@ -26,7 +26,7 @@ func ByParam(name string, opts ...Option) func(http.Handler) http.Handler {
 
 func newConfig(key KeyFunc, opts []Option) *config {
 	admit.RequireFunc("httplock.By", key)
-	c := &config{Settings: web.Defaults(), keyFuncs: keyFuncs{key: key}}
+	c := &config{Settings: web.DefaultsFor(key), keyFuncs: keyFuncs{key: key}}
 	for _, o := range opts {
 		o(c)
 	}

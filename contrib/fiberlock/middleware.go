@@ -43,7 +43,7 @@ type middleware struct {
 
 func newMiddleware(key KeyFunc, opts []Option) *middleware {
 	admit.RequireFunc("fiberlock.By", key)
-	m := &middleware{Settings: web.Defaults(), key: key}
+	m := &middleware{Settings: web.DefaultsFor(key), key: key}
 	for _, o := range opts {
 		o(m)
 	}

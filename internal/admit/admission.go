@@ -135,7 +135,7 @@ func (a *Admission) detach(clientDeadline time.Time) (confirm func() bool) {
 }
 
 // acquire takes key as lease number i and puts the handler's context under it.
-func (a *Admission) acquire(i int, key, fingerprint string, mayWait bool) error {
+func (a *Admission) acquire(i int, key, fingerprint string, mayWait bool, opts []core.Option) error {
 	// Enter has checked the bare key, but the operation may have added the client's path to it.
 	if err := checkKey(key); err != nil {
 		return err
@@ -150,8 +150,8 @@ func (a *Admission) acquire(i int, key, fingerprint string, mayWait bool) error 
 		return core.ErrNoLocker
 	}
 
-	// Clip makes every append copy, because all requests share g.Acquire.
-	opts := slices.Clip(g.Acquire)
+	// Clip makes every append copy, because all requests share opts.
+	opts = slices.Clip(opts)
 	if fingerprint != "" {
 		opts = append(opts, core.WithFingerprint(fingerprint))
 	}

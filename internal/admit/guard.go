@@ -22,6 +22,8 @@ type Guard struct {
 	Locker core.Locker
 	// Acquire holds the options for each Acquire.
 	Acquire []core.Option
+	// AcquireByOperation replaces Acquire for some values of Request.Operation. It may be nil.
+	AcquireByOperation map[string][]core.Option
 	// PerRoute locks one operation on the resource instead of the resource.
 	PerRoute bool
 	// Cooldown is how long an operation is rejected after it has succeeded. 0 disables it.
@@ -76,9 +78,10 @@ func (g *Guard) Enter(ctx context.Context, r Request) (*Admission, *Rejection) {
 		confirm = a.detach(r.ClientDeadline)
 	}
 
-	err := a.acquire(0, first, r.Fingerprint, !r.OverBudget)
+	options := g.optionsFor(r.Operation)
+	err := a.acquire(0, first, r.Fingerprint, !r.OverBudget, options)
 	if err == nil && second != "" {
-		err = a.acquire(1, second, "", !r.OverBudget)
+		err = a.acquire(1, second, "", !r.OverBudget, options)
 	}
 	if err != nil && !a.tryFailOpen(cmp.Or(second, first), err) {
 		waitEnded := a.ctx.Err() != nil && errors.Is(err, a.ctx.Err())

@@ -26,7 +26,10 @@ type Server struct {
 
 // NewServer returns a Server. It panics if key is nil, naming the adapter's function.
 func (f *Framework) NewServer(function string, key KeyFunc, settings Settings) *Server {
-	s := &Server{Settings: settings, framework: f, key: f.sourceOf(function, key), streamGuard: settings.guard}
+	s := &Server{Settings: settings, framework: f, key: f.sourceOf(function, key)}
+	nameLocks(&s.guard, s.key)
+
+	s.streamGuard = s.guard
 	if s.Replays() {
 		g, keep := &s.streamGuard, s.guard.Replay
 		g.Replay, g.Cooldown, g.SubmissionKeep, g.Detached = 0, keep, keep, true

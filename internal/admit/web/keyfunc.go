@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 	"strconv"
@@ -35,15 +36,16 @@ func Join[C comparable, F ~func(C) (string, error)](keys []F) F {
 
 // join is Join with a function, or nil, to call between the optional parts and the others.
 func join[C comparable](parts []Value[C], beforeRequired func(C) error) Value[C] {
-	described := make([]admit.Part, len(parts))
+	described, names := make([]admit.Part, len(parts)), make([]string, len(parts))
 	for i, part := range parts {
 		if source := sourceOf(part); source != nil {
 			described[i] = admit.Part{IsOptional: source.isOptional, IsJoined: source.isJoined}
+			names[i] = source.lockName()
 		}
 	}
 
 	plan := admit.PlanJoin(described)
-	source := &keySource[C]{isJoined: true, isOptional: plan.IsOptional(), parts: parts}
+	source := &keySource[C]{joinedName: admit.JoinNames(names), isJoined: true, isOptional: plan.IsOptional(), parts: parts}
 	source.value = func(request C) (string, error) {
 		var before func() error
 		if beforeRequired != nil {
@@ -80,12 +82,16 @@ func Named[C comparable](name string, key Value[C]) Value[C] {
 // keySource is a key function taken apart.
 type keySource[C comparable] struct {
 	name       string   // empty for a joined or custom key, unless Named gave it one
+	joinedName string   // the lock name of a joined key; it is no part of the key
 	value      Value[C] // returns the escaped value
 	isJoined   bool
 	isOptional bool       // value may return admit.ErrNoKey
 	isCustom   bool       // value returns the whole key of a user's optional function, unescaped
 	parts      []Value[C] // set only if the key function is the result of Join itself
 }
+
+// lockName returns what spans call the lock, or "" for a user's own function.
+func (s *keySource[C]) lockName() string { return cmp.Or(s.name, s.joinedName) }
 
 // Error lets a keySource travel as the error of a key function. See newKeyFunc.
 func (*keySource[C]) Error() string { return "latchkit: no request to read a key from" }

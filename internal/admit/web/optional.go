@@ -57,7 +57,9 @@ func Prepared[C comparable](key Value[C], prepare func(C) error) Value[C] {
 // IdempotencyKey returns the key function of an adapter's Idempotency. header is the adapter's Header.
 func IdempotencyKey[C comparable, F ~func(C) (string, error)](user F, header func(name string) F) F {
 	admit.RequireFunc("Idempotency: user", user)
-	return Join([]F{user, Optional[C](header("Idempotency-Key"))})
+	key := Join([]F{user, Optional[C](header("Idempotency-Key"))})
+	sourceOf[C](key).joinedName = "idempotency"
+	return key
 }
 
 // SetIdempotency applies what an adapter's Idempotency has besides its key.

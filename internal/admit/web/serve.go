@@ -31,6 +31,15 @@ func Defaults() Settings {
 	return Settings{ReadSettings: defaultReadSettings(), MaxReplay: defaultMaxReplay, ReplayHeader: defaultReplayHeader}
 }
 
+// DefaultsFor is [Defaults] for a middleware, whose locks it names after key.
+func DefaultsFor[C comparable](key Value[C]) Settings {
+	s := Defaults()
+	if source := sourceOf(key); source != nil {
+		s.Acquire = admit.WithName(source.lockName(), nil)
+	}
+	return s
+}
+
 // RequireSubmission panics if responses would be stored under the name of a resource. A client's
 // second request about an order would then get the response to its first.
 func (s *Settings) RequireSubmission(pkg, param string) {
@@ -42,7 +51,8 @@ Use two middlewares, with the submission first:
 	}
 }
 
-// Exchange is one request in its framework. An adapter implements it and decides nothing itself.
+// Exchange is one request in its framework. An adapter implements it, and decides only what its
+// framework's errors and delayed statuses mean for the rule for success.
 type Exchange interface {
 	RequestReader
 
