@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"time"
 
 	"google.golang.org/genproto/googleapis/rpc/errdetails"
@@ -331,8 +332,9 @@ func ExampleWithRetryAfter() {
 	var trailer metadata.MD
 	_, err := client.UnaryCall(context.Background(), &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}},
 		grpc.Trailer(&trailer))
-	fmt.Println(status.Code(err), trailer["grpc-retry-pushback-ms"])
-	// Output: Aborted [5000]
+	pushback, _ := strconv.Atoi(trailer["grpc-retry-pushback-ms"][0])
+	fmt.Println(status.Code(err), pushback >= 5000 && pushback <= 7500)
+	// Output: Aborted true
 }
 
 // Calls are rejected while a fallback can only lock within this process.

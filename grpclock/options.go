@@ -85,7 +85,8 @@ func WithMaxReplay(n int) Option { return newOption(rpc.WithMaxReplay(n)) }
 
 // WithRetryAfter sets the delay in the RetryInfo and the pushback of a rejection. The default, which
 // 0 selects too, is 1 s. The delay never exceeds the rest of the holder's lease. The rest of a
-// cooldown or of a RedLock quarantine is always reported exactly.
+// cooldown or of a RedLock quarantine is always reported exactly. The pushback is longer than the
+// delay by a random 0 to 50 %, so that rejected callers do not retry in step.
 func WithRetryAfter(d time.Duration) Option { return newOption(rpc.WithRetryAfter(d)) }
 
 // WithMethods locks only the given methods. They are named in full, such as "/shop.Orders/Pay".

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -32,15 +33,15 @@ func TestRejection_Statuses(t *testing.T) {
 		code   codes.Code
 		reason string
 		delay  time.Duration // -1: no RetryInfo
-		push   string
+		push   int           // the least pushback; 0: none
 		logged bool
 	}{
 		"busy": {locker: failing(&core.NotAcquiredError{Key: "k", RetryAfter: 20 * time.Second}),
-			code: codes.Aborted, reason: grpclock.ReasonBusy, delay: 700 * time.Millisecond, push: "700"},
+			code: codes.Aborted, reason: grpclock.ReasonBusy, delay: 700 * time.Millisecond, push: 700},
 		"busy, nearly over": {locker: failing(&core.NotAcquiredError{Key: "k", RetryAfter: 1500 * time.Microsecond}),
-			code: codes.Aborted, reason: grpclock.ReasonBusy, delay: 1500 * time.Microsecond, push: "2"},
+			code: codes.Aborted, reason: grpclock.ReasonBusy, delay: 1500 * time.Microsecond, push: 2},
 		"busy, unknown": {locker: failing(&core.NotAcquiredError{Key: "k"}),
-			code: codes.Aborted, reason: grpclock.ReasonBusy, delay: 700 * time.Millisecond, push: "700"},
+			code: codes.Aborted, reason: grpclock.ReasonBusy, delay: 700 * time.Millisecond, push: 700},
 		"completed": {locker: failing(&core.NotAcquiredError{Key: "k", Completed: true, RetryAfter: 4321 * time.Millisecond}),
 			code: codes.AlreadyExists, reason: grpclock.ReasonCompleted, delay: 4321 * time.Millisecond},
 		"redis down": {locker: failing(fmt.Errorf("%w: dial tcp: secret-host", core.ErrUnavailable)),
@@ -76,9 +77,7 @@ func TestRejection_Statuses(t *testing.T) {
 			if retryInfo(err) != c.delay {
 				t.Errorf("RetryInfo is %v, want %v", retryInfo(err), c.delay)
 			}
-			if got := strings.Join(trailer.Get("grpc-retry-pushback-ms"), ","); got != c.push {
-				t.Errorf("pushback is %q, want %q", got, c.push)
-			}
+			wantPushback(t, trailer, c.push)
 			if strings.Contains(fmt.Sprint(status.Convert(err).Proto(), header, trailer), "secret-host") {
 				t.Errorf("the status shows what failed: %v", err)
 			}
@@ -112,6 +111,15 @@ func TestRejection_WrapsCoreError(t *testing.T) {
 	var held *core.NotAcquiredError
 	if !errors.Is(seen, core.ErrNotAcquired) || !errors.As(seen, &held) || held.Key != "secret-key" {
 		t.Errorf("%v is not a NotAcquiredError", seen)
+	}
+}
+
+// wantPushback fails the test unless the pushback is least plus 0 to 50 %, or is absent if least is 0.
+func wantPushback(t *testing.T, trailer metadata.MD, least int) {
+	t.Helper()
+	text := strings.Join(trailer.Get("grpc-retry-pushback-ms"), ",")
+	if got, _ := strconv.Atoi(text); got < least || got > least*3/2 || least == 0 && text != "" {
+		t.Errorf("pushback is %q, want %d to %d", text, least, least*3/2)
 	}
 }
 
@@ -217,9 +225,7 @@ func TestRejection_StreamHandlerCannotHideIt(t *testing.T) {
 			} else {
 				wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 			}
-			if push := cs.Trailer().Get("grpc-retry-pushback-ms"); len(push) != 1 || push[0] != "1000" {
-				t.Errorf("pushback is %v", push)
-			}
+			wantPushback(t, cs.Trailer(), 1000)
 		})
 	}
 }

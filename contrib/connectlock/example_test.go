@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"time"
 
 	"connectrpc.com/connect"
@@ -321,10 +322,11 @@ func ExampleWithRetryAfter() {
 
 	var rejection *connect.Error
 	if errors.As(err, &rejection) {
-		fmt.Println(rejection.Code(), rejection.Meta().Get("Grpc-Retry-Pushback-Ms"))
+		pushback, _ := strconv.Atoi(rejection.Meta().Get("Grpc-Retry-Pushback-Ms"))
+		fmt.Println(rejection.Code(), pushback >= 5000 && pushback <= 7500)
 	}
 	// Output:
-	// aborted 5000
+	// aborted true
 }
 
 func ExampleWithMethods() {

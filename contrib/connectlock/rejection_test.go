@@ -3,6 +3,7 @@ package connectlock_test
 import (
 	"context"
 	"errors"
+	"strconv"
 	"testing"
 
 	"connectrpc.com/connect"
@@ -33,7 +34,7 @@ func TestRejection_HidesCauseFromClient(t *testing.T) {
 	if !errors.As(err, &got) || got.Message() != "another request for this resource is being handled" {
 		t.Fatalf("the client got %v", err)
 	}
-	if pushback := got.Meta().Get("Grpc-Retry-Pushback-Ms"); pushback != "1000" {
-		t.Errorf("pushback is %q", pushback)
+	if pushback, _ := strconv.Atoi(got.Meta().Get("Grpc-Retry-Pushback-Ms")); pushback < 1000 || pushback > 1500 {
+		t.Errorf("pushback is %d, want 1000 to 1500", pushback)
 	}
 }

@@ -3,6 +3,7 @@ package rpc
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"strconv"
 	"time"
 
@@ -67,10 +68,16 @@ func newError(ctx context.Context, r *admit.Rejection) *Error {
 	e.addDetail(&errdetails.ErrorInfo{Reason: reason, Domain: ErrorDomain})
 
 	if r.Reason == admit.Busy {
-		// Round up, so that the client does not retry too early.
-		e.Pushback = strconv.FormatInt((r.RetryAfter + time.Millisecond - 1).Milliseconds(), 10)
+		e.Pushback = pushback(r.RetryAfter)
 	}
 	return e
+}
+
+// pushback returns delay plus a random 0 to 50 %, in milliseconds. A client adds no jitter of its own
+// to a pushback, so callers that were rejected together would otherwise collide at every retry.
+func pushback(delay time.Duration) string {
+	millis := (delay + time.Millisecond - 1).Milliseconds() // rounded up, so that no retry is too early
+	return strconv.FormatInt(millis+rand.N(millis/2+1), 10)
 }
 
 func (e *Error) addDetail(detail proto.Message) {
