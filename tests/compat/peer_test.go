@@ -97,7 +97,7 @@ func startPeer(t *testing.T, binary, name, backend string, addrs []string) *peer
 type (
 	request struct {
 		Key, Mode, Lease, Token, Value string
-		Wait, Keep                     time.Duration
+		Wait, TTL, Keep                time.Duration
 	}
 	response struct {
 		Outcome, Lease, Value string

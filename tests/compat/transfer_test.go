@@ -30,8 +30,8 @@ func TestTransfer_TokenOfAnotherRelease(t *testing.T) {
 				newer := startPeer(t, newBinary, "new", d.backend, d.addrs)
 
 				for _, mode := range []string{"exclusive", "shared"} {
-					t.Run(mode+"/old_then_new", func(t *testing.T) { testTransfer(t, older, newer, mode+"1", mode) })
-					t.Run(mode+"/new_then_old", func(t *testing.T) { testTransfer(t, newer, older, mode+"2", mode) })
+					t.Run(mode+"/old_then_new", func(t *testing.T) { testTransfer(t, older, newer, mode+"1", mode, time.Hour) })
+					t.Run(mode+"/new_then_old", func(t *testing.T) { testTransfer(t, newer, older, mode+"2", mode, time.Hour) })
 				}
 			})
 		}
@@ -39,9 +39,9 @@ func TestTransfer_TokenOfAnotherRelease(t *testing.T) {
 }
 
 // testTransfer checks that b resumes a's token once, and that the key is locked all the while.
-func testTransfer(t *testing.T, a, b *peer, key, mode string) {
+func testTransfer(t *testing.T, a, b *peer, key, mode string, period time.Duration) {
 	lease := a.acquire(t, key, mode)
-	token := a.want(t, "ok", "transfer", request{Lease: lease.Lease}).Value
+	token := a.want(t, "ok", "transfer", request{Lease: lease.Lease, Keep: period}).Value
 	b.want(t, "busy", "acquire", request{Key: key})
 
 	resumed := b.want(t, "ok", "resume", request{Token: token})

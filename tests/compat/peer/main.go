@@ -1,6 +1,7 @@
 // Peer is a service whose locks a test controls over HTTP. The tests of package compat build it
 // against several releases, so main.go uses only the API of 95b3d6e, replay.go only that of
-// 48eb7b7, nested.go and sql.go only that of 4813fa4, and transfer.go only that of c5a0f0f.
+// 48eb7b7, nested.go and sql.go only that of 4813fa4, transfer.go only that of c5a0f0f, and
+// pglock.go only that of 7463b3c.
 //
 // It prints its address and runs until its standard input is closed.
 package main
@@ -30,6 +31,7 @@ type request struct {
 	Key   string
 	Mode  string // "shared", "limited" (two permits), "fair", or empty for exclusive
 	Wait  time.Duration
+	TTL   time.Duration // if set, the lease has this TTL and is not renewed
 	Keep  time.Duration
 	Lease string
 	Token string
@@ -63,13 +65,17 @@ var ownerSecret = []byte("a secret for tests only")
 // release cannot compile.
 var extensions []func(*peer)
 
+// otherBackends are those of the other files, by name. They get the program's arguments.
+var otherBackends = map[string]func(args []string) core.Backend{}
+
 func main() {
 	name := flag.String("name", "", "label of the locks")
-	backend := flag.String("backend", "", "redis, cluster, redlock or timestamp; the arguments are its addresses")
+	backend := flag.String("backend", "", "redis, cluster, redlock, timestamp or pglock; the arguments are its addresses")
+	ttl := flag.Duration("ttl", time.Minute, "TTL of the locks")
 	flag.Parse()
 
 	locks, err := core.New(newBackend(*backend, flag.Args()),
-		core.WithPrefix("shop:"), core.WithLabel(*name), core.WithTTL(time.Minute))
+		core.WithPrefix("shop:"), core.WithLabel(*name), core.WithTTL(*ttl))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -92,6 +98,10 @@ func main() {
 }
 
 func newBackend(kind string, addrs []string) core.Backend {
+	if open, ok := otherBackends[kind]; ok {
+		return open(addrs)
+	}
+
 	var clients []redis.UniversalClient
 	for _, addr := range addrs {
 		clients = append(clients, redis.NewClient(&redis.Options{Addr: addr}))
@@ -157,6 +167,9 @@ func (p *peer) acquire(ctx context.Context, req request) (response, error) {
 		opts = append(opts, core.WithLimit(2))
 	case "fair":
 		opts = append(opts, core.WithFair())
+	}
+	if req.TTL > 0 {
+		opts = append(opts, core.WithTTL(req.TTL), core.WithoutRenewal())
 	}
 	if req.Token != "" {
 		ctx = core.ContextWithOwner(ctx, ownerSecret, req.Token)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -13,7 +14,7 @@ func init() {
 }
 
 func (p *peer) transfer(ctx context.Context, req request) (response, error) {
-	token, err := p.lease(req.Lease).Transfer(ctx, time.Hour)
+	token, err := p.lease(req.Lease).Transfer(ctx, cmp.Or(req.Keep, time.Hour))
 	return response{Value: token}, err
 }
 
