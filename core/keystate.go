@@ -41,6 +41,7 @@ type keyState struct {
 
 	// The evidence for obstacleLocked and retryDelayLocked.
 	outageAttempts int32         // consecutive attempts that failed with ErrUnavailable
+	refusals       int32         // refused attempts since the last grant, up to maxSilentPoll / silentPollStep
 	lastFailure    error         // why an attempt last failed, unless one has succeeded since
 	observedAt     instant       // when the key was last seen held, or the backend failing
 	silentSince    instant       // since when calls have been in flight without a reply

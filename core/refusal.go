@@ -114,12 +114,14 @@ func (ks *keyState) recordReplyLocked(sent time.Time, err error) {
 
 	switch {
 	case err == nil:
-		ks.lastFailure = nil
+		ks.lastFailure, ks.refusals = nil, 0
 	case errors.Is(err, ErrUnavailable):
 		ks.observedAt = now
 		ks.outageAttempts++
 		return
-	case !errors.Is(err, ErrNotAcquired):
+	case errors.Is(err, ErrNotAcquired):
+		ks.refusals = min(ks.refusals+1, int32(maxSilentPoll/silentPollStep))
+	default:
 		return // the error concerns this caller, not the key
 	}
 	ks.observedAt, ks.outageAttempts = now, 0

@@ -65,8 +65,10 @@ func (r *rollback) onDueLocked() { r.locks.startRetryLocked(r) }
 
 func (r *rollback) try() {
 	locks := r.locks
-	r.awaitAbandoned()
-	_, err := locks.callRelease(context.Background(), r.hold, driver.After{})
+	var err error
+	if tookNothing := r.awaitAbandoned(); !tookNothing {
+		_, err = locks.callRelease(context.Background(), r.hold, driver.After{})
+	}
 
 	locks.mu.Lock()
 	defer locks.unlock()
@@ -83,10 +85,12 @@ func (r *rollback) try() {
 }
 
 // awaitAbandoned waits for the reply to the abandoned attempt, which the Release must not overtake.
-func (r *rollback) awaitAbandoned() {
+// It reports whether that attempt has certainly left neither a lock nor a ticket. In an overload most
+// have not, and their releases would add to it.
+func (r *rollback) awaitAbandoned() (tookNothing bool) {
 	call := r.abandoned
 	if call == nil {
-		return
+		return false
 	}
 	<-call.done
 	r.abandoned, r.uncertain = nil, mayStillBeGranted(call.grant, call.err)
@@ -94,6 +98,7 @@ func (r *rollback) awaitAbandoned() {
 	r.locks.mu.Lock()
 	defer r.locks.unlock()
 	r.locks.keys[r.hold.Key].endCallLocked() // the call in flight has kept the key state alive
+	return call.err != nil && !r.uncertain && r.hold.Turn == ""
 }
 
 func (r *rollback) finishLocked() {

@@ -16,6 +16,11 @@ const (
 	// case that waiter's process has died.
 	missedWakeupDelay = 50 * time.Millisecond
 
+	// A key whose release is not announced is polled after about silentPollStep, because most locks are
+	// short. Each refusal since the key's last grant adds a step, up to maxSilentPoll.
+	silentPollStep = 4 * time.Millisecond
+	maxSilentPoll  = 100 * time.Millisecond
+
 	// fairHeartbeat is how often a fair waiter repeats its attempt to keep its place in the queue.
 	fairHeartbeat = 300 * time.Millisecond
 
@@ -280,7 +285,8 @@ func (ks *keyState) retryDelayLocked(err error, waitLeft time.Duration) time.Dur
 
 	if busy := asBusy(err); busy != nil {
 		if busy.Silent {
-			poll = between(50*time.Millisecond, 150*time.Millisecond)
+			mean := time.Duration(max(ks.refusals, 1)) * silentPollStep
+			poll = between(mean/2, mean*3/2)
 		}
 		if busy.RetryAfter > 0 {
 			poll = min(poll, busy.RetryAfter+time.Millisecond)

@@ -43,8 +43,9 @@
 //
 // A process whose waiters were refused tries the key again when [Backend.Watch] wakes it, when
 // [NotAcquiredError.RetryAfter] has passed, and otherwise every 1 to 3 s. A backend without wake-ups
-// sets [NotAcquiredError.Silent] on every refusal, which shortens that to between 50 and 150 ms. Its
-// refusals should therefore be cheap, and write nothing.
+// sets [NotAcquiredError.Silent] on every refusal, which shortens that to about 4 ms at first, and to
+// between 50 and 150 ms for a key that stays held. Its refusals should therefore be cheap, and write
+// nothing.
 //
 // # Joined holds
 //

@@ -73,7 +73,8 @@ type NotAcquiredError struct {
 	Note string
 
 	// Silent is set if no wake-up will announce the release, for example because another library
-	// holds the key. The process then polls it every 50 to 150 ms, instead of every 1 to 3 s.
+	// holds the key. The process then polls it after about 4 ms, and less often with each refusal, down
+	// to every 50 to 150 ms. Other keys are polled every 1 to 3 s.
 	Silent bool
 
 	// Err is the error of the context that ended the wait, or nil.

@@ -71,8 +71,8 @@ var mutants = []mutant{
 	{
 		"a canceled wait leaves a free key busy for a whole TTL",
 		[]edit{
-			{"core/rollback.go", "\tr.awaitAbandoned()\n",
-				"\tif r.abandoned != nil {\n\t\tr.hold.Owner = driver.NewOwner()\n\t}\n\tr.awaitAbandoned()\n"},
+			{"core/rollback.go", "\tif tookNothing := r.awaitAbandoned();",
+				"\tif r.abandoned != nil {\n\t\tr.hold.Owner = driver.NewOwner()\n\t}\n\tif tookNothing := r.awaitAbandoned();"},
 		},
 	},
 	{
