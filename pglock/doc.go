@@ -10,12 +10,14 @@
 //
 // # Limits
 //
-//   - A locked request waits for two commits, and a process opens up to 9 connections. Use Redis for
-//     thousands of requests a second, or for a key that is locked most of the time.
+//   - A lock waits for a commit, and a stored result for another. A process opens up to 9
+//     connections. Use Redis for a key that is locked most of the time.
 //   - Locks are exclusive. [core.WithShared], [core.WithLimit], [core.WithFair] and
 //     [core.WithReplicas] return [core.ErrInvalidOption].
-//   - Waiters are not woken. They read the key's row about ten times a second.
+//   - Waiters are not woken. They read the key's row after about 4 ms, slowing to ten times a second.
 //   - A failover keeps locks and results only if the promoted standby was synchronous.
+//   - A crash or failover may undo the latest releases. Those keys stay locked for the rest of their
+//     TTL, a minute at most.
 //   - A result is not stored in the handler's transaction, so a payment still needs sqllock.Once.
 //   - Locks in Redis and locks in PostgreSQL do not exclude each other.
 //   - lockctl does not work, because it has no driver.

@@ -25,9 +25,13 @@ const (
 )
 
 var (
-	errLaneBusy = errcause.BusyConnections.Mark(driver.Inconclusive(fmt.Errorf("%w: all %d connections to PostgreSQL were busy for %v",
-		driver.ErrUnsent, laneSize, queueTimeout)))
+	errBusy = errcause.BusyConnections.Mark(driver.Inconclusive(fmt.Errorf("%w: the connections to PostgreSQL were busy for %v",
+		driver.ErrUnsent, queueTimeout)))
+	errNoConnection = errcause.NoReply.Mark(driver.Inconclusive(fmt.Errorf("%w: no connection to PostgreSQL within %v",
+		driver.ErrUnsent, callTimeout)))
 	errNoReply = errcause.NoReply.Mark(fmt.Errorf("%w: no reply from PostgreSQL within %v", driver.ErrInconclusive, replyTimeout))
+
+	errWrongStatement = errors.New("the reply belongs to another statement; behind a pooler, add binary_parameters=yes for lib/pq")
 )
 
 // sqlState returns the code of an error that the server sent, or "". The errors of pgx and lib/pq

@@ -2,39 +2,48 @@ package pglock
 
 import (
 	"cmp"
-	"database/sql"
+	"context"
 	"errors"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// This file turns the backend's calls into statements, and their rows into replies.
+// This file turns the backend's methods into calls, and their replies into grants and errors.
 
-// parameters returns the five parameters that the statements have in common, followed by more.
-func parameters(h driver.Hold, more ...any) []any {
-	return append([]any{rowKey(h.Key), h.Owner, encodeEntry(h), h.TTL.Microseconds(), h.Fence}, more...)
+// session is one use of a method of the backend. It usually makes one call.
+type session struct {
+	ctx      context.Context
+	queue    *queue
+	lane     lane
+	deadline time.Time
 }
 
-func newGrant(fence, clock int64) driver.Grant {
-	return driver.Grant{Fence: fence, Ahead: fence > clock}
+// call waits for a statement to serve one call. Its errors are those of package driver.
+func (s session) call(k *kind, args arguments, result []byte) (reply, error) {
+	return s.queue.do(&call{ctx: s.ctx, lane: s.lane, kind: k, arguments: args, result: result}, s.deadline)
 }
 
-// claimReply is the row of claimSQL.
-type claimReply struct {
-	clock int64
-	fence sql.NullInt64 // valid if the claim succeeded
+// argumentsOf returns the arguments that the calls for a hold have in common.
+func argumentsOf(h driver.Hold) arguments {
+	return arguments{Key: rowKey(h.Key), Owner: h.Owner, Entry: encodeEntry(h), Micros: h.TTL.Microseconds(), Fence: h.Fence}
+}
 
-	holders, fingerprint, result []byte // what occupies the key otherwise
+func newGrant(r reply) driver.Grant {
+	return driver.Grant{Fence: r.fence.Int64, Ahead: r.fence.Int64 > r.clock}
 }
 
 // claim stores h, and a result, if the key is free.
-func (s session) claim(h driver.Hold, result []byte) (r claimReply, err error) {
-	args := parameters(h, []byte(h.Fingerprint), bytesOrNull(result))
-	for found := false; !found && err == nil; { // after a lost race, the next statement sees the winner
-		found, err = s.queryRow(claimSQL, args, &r.clock, &r.fence, &r.holders, &r.fingerprint, &r.result)
+func (s session) claim(h driver.Hold, result []byte) (reply, error) {
+	args := argumentsOf(h)
+	args.Fingerprint = []byte(h.Fingerprint)
+	for {
+		r, err := s.call(claimKind, args, result)
+		if hasLostRace := err == nil && !r.fence.Valid && r.holders == nil; !hasLostRace {
+			return r, err
+		}
+		// The next statement sees the winner.
 	}
-	return r, err
 }
 
 func (s session) acquire(h driver.Hold) (driver.Grant, error) {
@@ -44,7 +53,7 @@ func (s session) acquire(h driver.Hold) (driver.Grant, error) {
 			return driver.Grant{}, err
 		}
 		if reply.fence.Valid {
-			return newGrant(reply.fence.Int64, reply.clock), nil
+			return newGrant(reply), nil
 		}
 
 		now := time.UnixMicro(reply.clock)
@@ -63,7 +72,7 @@ func (s session) acquire(h driver.Hold) (driver.Grant, error) {
 	}
 }
 
-func newRefusal(key driver.Key, reply claimReply, live entries, now time.Time) error {
+func newRefusal(key driver.Key, reply reply, live entries, now time.Time) error {
 	refusal := &driver.NotAcquiredError{Key: key.Name, Fingerprint: string(reply.fingerprint), Silent: true}
 
 	holders, completed := live.describe(now)
@@ -87,12 +96,16 @@ func (s session) join(h driver.Hold) (driver.Grant, error) {
 
 // extend makes h last at least h.TTL from now, provided that h or the owner beside holds the key.
 func (s session) extend(h driver.Hold, beside string) (driver.Grant, error) {
-	return s.change(extendSQL, parameters(h, beside))
+	args := argumentsOf(h)
+	args.Beside = beside
+	return s.change(extendKind, args, nil)
 }
 
 func (s session) release(h driver.Hold, after driver.After) error {
 	h.TTL = after.Keep
-	_, err := s.change(releaseSQL, parameters(h, bytesOrNull(after.Result)))
+	args := argumentsOf(h)
+	args.Parked = h.Parked
+	_, err := s.change(releaseKind, args, after.Result)
 	if errors.Is(err, driver.ErrLost) && after.Late && after.Keep > 0 {
 		return s.completeLate(h, after.Result)
 	}
@@ -114,31 +127,28 @@ func (s session) completeLate(h driver.Hold, result []byte) error {
 	}
 }
 
-// change runs a statement that ends with outcomeSQL.
-func (s session) change(query string, args []any) (driver.Grant, error) {
-	var clock int64
-	var fence sql.NullInt64
-	switch found, err := s.queryRow(query, args, &clock, &fence); {
+// change makes a call that needs the key to be held.
+func (s session) change(k *kind, args arguments, result []byte) (driver.Grant, error) {
+	switch r, err := s.call(k, args, result); {
 	case err != nil:
 		return driver.Grant{}, err
-	case !found:
-		return driver.Grant{}, driver.ErrGone
-	case !fence.Valid:
+	case r.fence.Valid:
+		return newGrant(r), nil
+	case r.isTaken:
 		return driver.Grant{}, driver.ErrTaken
+	default:
+		return driver.Grant{}, driver.ErrGone
 	}
-	return newGrant(fence.Int64, clock), nil
 }
 
 func (s session) inspect(key driver.Key) (info driver.Info, err error) {
-	var clock, fence int64
-	var column []byte
-	var resultSize int
-	if found, err := s.queryRow(inspectSQL, []any{rowKey(key)}, &clock, &column, &fence, &resultSize); !found {
+	r, err := s.call(inspectKind, arguments{Key: rowKey(key)}, nil)
+	if err != nil || r.holders == nil {
 		return info, err
 	}
 
-	now := time.UnixMicro(clock)
-	live, err := decodeEntries(column, now)
+	now := time.UnixMicro(r.clock)
+	live, err := decodeEntries(r.holders, now)
 	if err != nil {
 		return info, err
 	}
@@ -146,10 +156,10 @@ func (s session) inspect(key driver.Key) (info driver.Info, err error) {
 	info.Holders, info.Completed = live.describe(now)
 	info.Held = len(info.Holders) > 0 && !info.Completed
 	if info.Completed {
-		info.Answer = resultSize
+		info.Answer = r.resultSize
 	}
 	for i := range info.Holders {
-		info.Holders[i].Fence = fence
+		info.Holders[i].Fence = r.fence.Int64
 	}
 	return info, nil
 }

@@ -52,10 +52,10 @@ type entry struct {
 }
 
 // encodeEntry returns the entry of h. The statement adds the deadline.
-func encodeEntry(h driver.Hold) string {
+func encodeEntry(h driver.Hold) json.RawMessage {
 	// Marshal fails only for a year beyond 9999.
 	text, _ := json.Marshal(entry{Since: h.Since.UTC().Truncate(time.Millisecond), Label: escape(h.Label), Note: escape(h.Note)})
-	return string(text)
+	return text
 }
 
 // entries is the column holders: the entry of each owner token.
@@ -91,12 +91,4 @@ func (all entries) describe(now time.Time) (holders []driver.Holder, completed b
 	}
 	slices.SortFunc(holders, func(a, b driver.Holder) int { return cmp.Compare(b.Remaining, a.Remaining) })
 	return holders, completed
-}
-
-// bytesOrNull returns a parameter that is NULL if b is nil. lib/pq 1.10 would send an empty value.
-func bytesOrNull(b []byte) any {
-	if b == nil {
-		return nil
-	}
-	return b
 }

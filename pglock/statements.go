@@ -1,116 +1,133 @@
 package pglock
 
-// Schema returns the SQL that creates the table latchkit_locks and its index in the first schema of
-// the search path, unless that path already has them. It is one statement, and is safe to run at
-// every start, from several instances at once, and beside open transactions.
-func Schema() string { return schemaSQL }
-
-// IF NOT EXISTS alone fails when two sessions create the table at once, hence the advisory lock (its
-// number is "latchkit" in ASCII). The test around it keeps later starts from running CREATE INDEX,
-// which would block all locks while it waits for open transactions.
+// Each statement serves any number of calls of one kind, with different keys. $1 is a JSON array of
+// their [arguments], and $2, if it is used, is their results, one after the other.
 //
-// vacuum_truncate is off because a statement that is prepared while the table is tiny scans it, and
-// goes on doing so after it has grown again.
-const schemaSQL = `DO $$
-BEGIN
-	PERFORM pg_advisory_xact_lock(7809651199139604852);
-	IF to_regclass('latchkit_locks_expires') IS NULL THEN
-		CREATE TABLE IF NOT EXISTS latchkit_locks (
-			key         text COLLATE "C" PRIMARY KEY,
-			holders     jsonb NOT NULL,
-			fence       bigint NOT NULL,
-			fingerprint bytea,
-			result      bytea,
-			expires     timestamptz NOT NULL
-		) WITH (vacuum_truncate = off);
-		CREATE INDEX IF NOT EXISTS latchkit_locks_expires ON latchkit_locks (expires);
-	END IF;
-END
-$$`
-
-// Every statement keeps these invariants of a row:
+// Every statement follows these rules:
+//   - It returns one row for each call, which begins with the call's number.
+//   - It locks rows in the order of their keys, so that statements cannot deadlock.
+//   - It tests the kind of the calls, so that it does nothing if a pooler runs it in place of another.
+//     That test also makes the planner expect one call, and so use the primary key.
+//
+// It keeps these invariants of a row:
 //   - holders maps each owner token, and doneOwner for a completion, to an [entry].
-//   - expires is the latest deadline in holders, or the time of the release if holders is empty.
+//   - expires is the latest deadline in holders. If holders is empty, it is the time of the release,
+//     or up to a minute later.
 //   - fence never decreases. A release keeps the row, so the next token is computed under its lock.
-//
-// Their first parameters are the same: $1 the key, $2 the owner, $3 the owner's entry without a
-// deadline, $4 the time until that deadline in microseconds, and $5 a fencing token to record.
+
+// In these fragments c is a call, and l is the row of its key.
 const (
 	clockSQL    = `(extract(epoch FROM now()) * 1000000)::bigint`
-	deadlineSQL = `now() + $4::bigint * interval '1 microsecond'`
-	newEntrySQL = `$3::jsonb || jsonb_build_object('until', ` + deadlineSQL + `)`
+	deadlineSQL = `now() + c.micros * interval '1 microsecond'`
+	newEntrySQL = `c.entry || jsonb_build_object('until', ` + deadlineSQL + `)`
+	resultSQL   = `substring($2::bytea FROM c.result_offset + 1 FOR c.result_size)`
 
-	// now() is when the statement began, which may be before a release that it sees. The test of
-	// holders covers that case.
-	isOccupiedSQL = `(l.expires > now() AND l.holders <> '{}')`
+	// No index can serve IS TRUE. While few rows are live, the planner would otherwise prefer the
+	// index on expires to the primary key, and go on reading all live rows when there are many.
+	isLiveSQL = `(l.expires > now()) IS TRUE`
+
+	isOccupiedSQL = `(` + isLiveSQL + ` AND l.holders <> '{}')`
+
+	// isTakenSQL is true if the call has changed nothing, and another owner occupies its key.
+	isTakenSQL = `changed.n IS NULL AND EXISTS (
+		SELECT FROM latchkit_locks l WHERE l.key = c.key AND ` + isLiveSQL + ` AND l.holders - c.owner <> '{}')`
 )
 
-// claimSQL gives a free key to the owner, with the fingerprint $6 and the result $7. Otherwise it
-// returns what occupies the key, or no row if another claim has won since the statement began.
+// claimSQL gives each free key to its owner, and returns the fencing token. For another key it
+// returns what occupies it, or only NULLs if another claim has won since the statement began.
 //
 // It reads first, because ON CONFLICT locks the row even if it changes nothing. Every refusal would
 // then be a commit.
-const claimSQL = `WITH occupied AS (
-	SELECT holders, fingerprint, result FROM latchkit_locks l WHERE key = $1::text AND ` + isOccupiedSQL + `
+const claimSQL = `WITH calls AS (
+	SELECT * FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C", owner text, entry jsonb,
+		micros bigint, fence bigint, fingerprint text, result_offset int, result_size int)
+	WHERE op = 'claim'
+), occupied AS (
+	SELECT c.n, l.holders, l.fingerprint, l.result FROM calls c JOIN latchkit_locks l USING (key) WHERE ` + isOccupiedSQL + `
 ), claimed AS (
 	INSERT INTO latchkit_locks AS l (key, holders, fence, fingerprint, result, expires)
-	SELECT $1::text, jsonb_build_object($2::text, ` + newEntrySQL + `),
-		GREATEST($5::bigint, ` + clockSQL + `), $6::bytea, $7::bytea, ` + deadlineSQL + `
-	WHERE NOT EXISTS (SELECT FROM occupied)
+	SELECT c.key, jsonb_build_object(c.owner, ` + newEntrySQL + `), GREATEST(c.fence, ` + clockSQL + `),
+		decode(coalesce(c.fingerprint, ''), 'base64'), ` + resultSQL + `, ` + deadlineSQL + `
+	FROM calls c WHERE NOT EXISTS (SELECT FROM occupied WHERE occupied.n = c.n)
+	ORDER BY c.key
 	ON CONFLICT (key) DO UPDATE SET holders = excluded.holders, fence = GREATEST(l.fence + 1, excluded.fence),
 		fingerprint = excluded.fingerprint, result = excluded.result, expires = excluded.expires
 	WHERE NOT ` + isOccupiedSQL + `
-	RETURNING fence
+	RETURNING l.key, l.fence
 )
-SELECT ` + clockSQL + `, fence, NULL, NULL, NULL FROM claimed
-UNION ALL
-SELECT ` + clockSQL + `, NULL, holders, fingerprint, result FROM occupied`
+SELECT c.n, ` + clockSQL + `, claimed.fence, occupied.holders, occupied.fingerprint, occupied.result
+FROM calls c LEFT JOIN claimed USING (key) LEFT JOIN occupied USING (n)`
 
-// outcomeSQL ends a statement that has tried to change a row. It returns the clock and the row's
-// token. If nothing was changed, the token is NULL if another owner occupies the key, and otherwise
-// there is no row.
-const outcomeSQL = `
-SELECT ` + clockSQL + `, fence FROM changed
-UNION ALL
-SELECT ` + clockSQL + `, NULL FROM latchkit_locks
-WHERE NOT EXISTS (SELECT FROM changed) AND key = $1::text AND expires > now() AND holders - $2::text <> '{}'`
+// extendSQL adds the owner's entry or moves its deadline, provided that the owner or the one beside
+// it is a holder. It then returns the row's fencing token.
+const extendSQL = `WITH calls AS (
+	SELECT * FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C", owner text, entry jsonb,
+		micros bigint, fence bigint, beside text)
+	WHERE op = 'extend'
+), locked AS (
+	SELECT c.* FROM calls c JOIN latchkit_locks l USING (key)
+	WHERE GREATEST((l.holders -> c.owner ->> 'until')::timestamptz, (l.holders -> c.beside ->> 'until')::timestamptz) > now()
+	ORDER BY c.key FOR UPDATE OF l
+), changed AS (
+	UPDATE latchkit_locks l SET
+		holders = CASE WHEN (l.holders -> c.owner ->> 'until')::timestamptz > ` + deadlineSQL + ` THEN l.holders
+			ELSE l.holders || jsonb_build_object(c.owner,
+				coalesce(l.holders -> c.owner, c.entry) || jsonb_build_object('until', ` + deadlineSQL + `)) END,
+		fence = GREATEST(l.fence, c.fence),
+		expires = GREATEST(l.expires, ` + deadlineSQL + `)
+	FROM locked c WHERE l.key = c.key
+	RETURNING c.n, l.fence
+)
+SELECT c.n, ` + clockSQL + `, changed.fence, ` + isTakenSQL + `
+FROM calls c LEFT JOIN changed USING (n)`
 
-// extendSQL adds the owner's entry or moves its deadline, provided that the owner or $6 is a holder.
-const extendSQL = `WITH changed AS (
-	UPDATE latchkit_locks SET
-		holders = CASE WHEN (holders -> $2::text ->> 'until')::timestamptz > ` + deadlineSQL + ` THEN holders
-			ELSE holders || jsonb_build_object($2::text,
-				coalesce(holders -> $2::text, $3::jsonb) || jsonb_build_object('until', ` + deadlineSQL + `)) END,
-		fence = GREATEST(fence, $5::bigint),
-		expires = GREATEST(expires, ` + deadlineSQL + `)
-	WHERE key = $1::text
-		AND GREATEST((holders -> $2::text ->> 'until')::timestamptz, (holders -> $6::text ->> 'until')::timestamptz) > now()
-	RETURNING fence
-)` + outcomeSQL
-
-// releaseSQL removes the owner's entry, and those that have expired. If $4 is positive it adds a
-// completion with the result $6.
-const releaseSQL = `WITH changed AS (
-	UPDATE latchkit_locks SET
+// releaseSQL removes the owner's entry, and those that have expired. If micros is positive it adds a
+// completion with the result. It then returns the row's fencing token.
+//
+// If all its releases are plain, it does not wait for its commit. That is safe because the log is
+// written in order, so the commit of the key's next grant saves the release too. A crash before
+// that leaves the key locked for the rest of its TTL, which is a minute at most. A plain release
+// does not change expires, so that it writes no index entry.
+const releaseSQL = `WITH calls AS (
+	SELECT * FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C", owner text, entry jsonb,
+		micros bigint, fence bigint, parked boolean, result_offset int, result_size int)
+	WHERE op = 'release'
+), locked AS (
+	SELECT c.*,
+		l.holders - c.owner = '{}' AND c.micros <= 0 AND NOT c.parked AND l.expires <= now() + interval '1 minute' AS plain
+	FROM calls c JOIN latchkit_locks l USING (key)
+	WHERE (l.holders -> c.owner ->> 'until')::timestamptz > now()
+	ORDER BY c.key FOR UPDATE OF l
+), changed AS (
+	UPDATE latchkit_locks l SET
 		(holders, expires) = (
-			SELECT coalesce(jsonb_object_agg(owner, entry), '{}'), coalesce(max((entry ->> 'until')::timestamptz), now())
-			FROM jsonb_each(CASE WHEN $4::bigint > 0 THEN holders || jsonb_build_object('` + doneOwner + `', ` + newEntrySQL + `)
-				ELSE holders END) AS e (owner, entry)
-			WHERE owner <> $2::text AND (entry ->> 'until')::timestamptz > now()),
-		fence = GREATEST(fence, $5::bigint),
-		result = CASE WHEN $4::bigint > 0 THEN $6::bytea ELSE result END
-	WHERE key = $1::text AND (holders -> $2::text ->> 'until')::timestamptz > now()
-	RETURNING fence
-)` + outcomeSQL
+			SELECT coalesce(jsonb_object_agg(e.owner, e.entry), '{}'),
+				CASE WHEN c.plain THEN l.expires ELSE coalesce(max((e.entry ->> 'until')::timestamptz), now()) END
+			FROM jsonb_each(CASE WHEN c.micros > 0 THEN l.holders || jsonb_build_object('` + doneOwner + `', ` + newEntrySQL + `)
+				ELSE l.holders END) AS e (owner, entry)
+			WHERE e.owner <> c.owner AND (e.entry ->> 'until')::timestamptz > now()),
+		fence = GREATEST(l.fence, c.fence),
+		result = CASE WHEN c.micros > 0 THEN ` + resultSQL + ` ELSE l.result END
+	FROM locked c WHERE l.key = c.key
+	RETURNING c.n, c.plain, l.fence
+)
+SELECT c.n, ` + clockSQL + `, changed.fence, ` + isTakenSQL + `,
+	(SELECT set_config('synchronous_commit', 'off', true) FROM changed HAVING bool_and(plain))
+FROM calls c LEFT JOIN changed USING (n)`
 
-const inspectSQL = `SELECT ` + clockSQL + `, holders, fence, coalesce(octet_length(result), 0)
-FROM latchkit_locks l WHERE key = $1::text AND ` + isOccupiedSQL
+// inspectSQL returns what occupies each key, or only NULLs.
+const inspectSQL = `SELECT c.n, ` + clockSQL + `, l.fence, l.holders, coalesce(octet_length(l.result), 0)
+FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C")
+LEFT JOIN latchkit_locks l ON l.key = c.key AND ` + isOccupiedSQL + `
+WHERE op = 'inspect'`
 
-const forceReleaseSQL = `UPDATE latchkit_locks l SET holders = '{}', result = NULL, expires = now()
-WHERE key = $1::text AND ` + isOccupiedSQL + ` RETURNING key`
-
-// sweepSQL deletes up to $1 rows that ended over a minute ago. The next token of such a key comes
-// from the clock alone, so a row stays while its token is ahead of the clock.
-const sweepSQL = `DELETE FROM latchkit_locks WHERE key = ANY (ARRAY(
-	SELECT key FROM latchkit_locks WHERE expires < now() - interval '1 minute' AND fence < ` + clockSQL + `
-	ORDER BY expires LIMIT $1::bigint FOR UPDATE SKIP LOCKED))`
+// forceReleaseSQL frees each key, whoever holds it.
+const forceReleaseSQL = `WITH calls AS (
+	SELECT * FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C") WHERE op = 'force'
+), locked AS (
+	SELECT c.key FROM calls c JOIN latchkit_locks l USING (key) WHERE ` + isOccupiedSQL + `
+	ORDER BY c.key FOR UPDATE OF l
+), changed AS (
+	UPDATE latchkit_locks l SET holders = '{}', result = NULL, expires = now() FROM locked c WHERE l.key = c.key
+)
+SELECT n FROM calls`

@@ -4,20 +4,29 @@ import (
 	"context"
 	"database/sql"
 	"log/slog"
+	"strconv"
 	"sync"
 	"time"
 )
 
 const (
 	sweepInterval = time.Minute
-	sweepBatch    = 500              // rows in one transaction
-	batchTimeout  = 30 * time.Second // large results take long to delete
+	sweepRows     = 500              // in one statement
+	sweepTimeout  = 30 * time.Second // of one statement; large results take long to delete
 )
+
+// sweepSQL deletes up to sweepRows rows that ended over a minute ago. The next token of such a key
+// comes from the clock alone, so a row stays while its token is ahead of the clock.
+//
+// It has no parameter, so it is sent in one message, which a pooler cannot split.
+var sweepSQL = `DELETE FROM latchkit_locks WHERE key = ANY (ARRAY(
+	SELECT key FROM latchkit_locks WHERE expires < now() - interval '1 minute' AND fence < ` + clockSQL + `
+	ORDER BY expires LIMIT ` + strconv.Itoa(sweepRows) + ` FOR UPDATE SKIP LOCKED))`
 
 // sweeper deletes the rows of keys that are no longer used. It runs only after an Acquire, so an
 // idle process has no timer and no connection.
 type sweeper struct {
-	open func() (*sql.DB, error)
+	source source
 
 	mu     sync.Mutex
 	cancel context.CancelFunc // nil unless a sweep is running
@@ -57,34 +66,31 @@ func (s *sweeper) stop() {
 }
 
 func (s *sweeper) sweep(ctx context.Context) error {
-	db, err := s.open()
+	db, err := s.source.open()
 	if err != nil {
 		return err
 	}
 	defer db.Close()
 
 	for {
-		if deleted, err := deleteBatch(ctx, db); err != nil || deleted < sweepBatch {
+		if deleted, err := deleteEndedRows(ctx, db); err != nil || deleted < sweepRows {
 			return err
 		}
 	}
 }
 
-// deleteBatch asks for READ COMMITTED whatever the default, because at stricter levels the sweeps of
-// several processes fail each other.
-func deleteBatch(ctx context.Context, db *sql.DB) (deleted int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, batchTimeout)
-	defer cancel() // it also rolls the transaction back
+// deleteEndedRows uses no transaction, because a process that is frozen before its COMMIT would keep
+// the rows locked, and nobody could take their keys.
+func deleteEndedRows(ctx context.Context, db *sql.DB) (deleted int64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
 
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
-	if err != nil {
-		return 0, err
+	// Under a stricter default isolation level, the sweeps of several processes fail each other.
+	result, err := db.ExecContext(ctx, sweepSQL)
+	for sqlState(err) == serializationFailure {
+		result, err = db.ExecContext(ctx, sweepSQL)
 	}
-	result, err := tx.ExecContext(ctx, sweepSQL, sweepBatch)
 	if err != nil {
-		return 0, err
-	}
-	if err := tx.Commit(); err != nil {
 		return 0, err
 	}
 	return result.RowsAffected()

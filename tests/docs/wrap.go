@@ -23,6 +23,7 @@ var imports = map[string]string{
 	"otellock": module + "/otellock", "pglock": module + "/pglock", "fallback": module + "/fallback",
 	"chi": "github.com/go-chi/chi/v5", "rest": "github.com/zeromicro/go-zero/rest", "pathvar": "github.com/zeromicro/go-zero/rest/pathvar",
 	"huma": "github.com/danielgtaylor/huma/v2", "humago": "github.com/danielgtaylor/huma/v2/adapters/humago",
+	"stdlib": "github.com/jackc/pgx/v5/stdlib", "driver": "database/sql/driver",
 	"sqllock": module + "/sqllock", "pgx": "github.com/jackc/pgx/v5", "pgxpool": "github.com/jackc/pgx/v5/pgxpool", "gorm": "gorm.io/gorm",
 	"fiberlock": module + "/contrib/fiberlock", "fiber": "github.com/gofiber/fiber/v3", "timeout": "github.com/gofiber/fiber/v3/middleware/timeout",
 	"connectlock": module + "/contrib/connectlock", "connect": "connectrpc.com/connect",

@@ -86,6 +86,37 @@ func TestSweep_DeletesOnlyEndedRows(t *testing.T) {
 	})
 }
 
+const endedRowsSQL = `INSERT INTO latchkit_locks SELECT 'old' || n, '{}', 1, '', NULL, now() - interval '2 minutes' FROM generate_series(1, 10) n`
+
+func (db *database) awaitSweep() {
+	db.t.Helper()
+	testwait.Until(db.t, "the sweep", func() bool { return db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE key LIKE 'old%'`) == 0 })
+}
+
+func TestSweep_FrozenProcessHoldsNoRow(t *testing.T) {
+	onEachDriver(t, func(t *testing.T, db *database) {
+		db.exec(endedRowsSQL)
+		proxy := startProxy(t, db.socket)
+		proxy.freezeAfter("DELETE FROM")
+
+		acquire(t, db.at(proxy.socket).engine(), "k")
+		db.awaitSweep()
+		acquire(t, db.engine(), "old1")
+	})
+}
+
+func TestSweep_RepeatsAfterASerializationFailure(t *testing.T) {
+	onEachDriver(t, func(t *testing.T, db *database) {
+		db.exec(endedRowsSQL + `; CREATE SEQUENCE sweeps;
+			CREATE FUNCTION fail_once() RETURNS trigger LANGUAGE plpgsql AS
+				'BEGIN IF nextval(''sweeps'') = 1 THEN RAISE serialization_failure; END IF; RETURN NULL; END';
+			CREATE TRIGGER fail_once AFTER DELETE ON latchkit_locks EXECUTE FUNCTION fail_once()`)
+
+		acquire(t, db.engine(), "k")
+		db.awaitSweep()
+	})
+}
+
 // The test is not parallel, because it captures the default logger.
 func TestSweep_FailureIsLoggedOnce(t *testing.T) {
 	sqltest.Require(t, "postgres")

@@ -75,6 +75,26 @@ func runOnServers(t *testing.T, test func(t *testing.T, db *database), servers .
 	}
 }
 
+func startDistant() (*sqltest.Distant, error) {
+	return sqltest.StartDistantPostgres(sqltest.DistantOptions{RoundTrip: 4 * time.Millisecond, Commit: 20 * time.Millisecond})
+}
+
+var distantPostgres = sqltest.Share(startDistant)
+
+// onDistant is like onEachDriver, on a shared server that is milliseconds away and slow to commit.
+func onDistant(t *testing.T, shared func() (*sqltest.Distant, error), test func(t *testing.T, db *database)) {
+	t.Parallel()
+	for _, c := range clients {
+		t.Run(c.name, func(t *testing.T) {
+			sqltest.Require(t, "postgres")
+			t.Parallel()
+			server, err := shared()
+			must(t, err)
+			test(t, newDatabase(t, server.Primary, c).at(server.Socket()))
+		})
+	}
+}
+
 // startPostgres starts a server that the test may stop.
 func startPostgres(t *testing.T) *sqltest.Server {
 	t.Helper()

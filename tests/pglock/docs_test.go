@@ -5,14 +5,22 @@ package pglock_test
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	"github.com/latchkit/latchkit/pglock"
 )
@@ -45,9 +53,31 @@ func newLocks(ctx context.Context, db *sql.DB, dsn string) (*core.Locks, error) 
 	return core.New(pglock.Backend("pgx", dsn), core.WithPrefix("shop:lock:"))
 }
 
+func newLocksBesidePool(pool *pgxpool.Pool) (*core.Locks, error) {
+	return core.New(pglock.Backend("pgx", stdlib.RegisterConnConfig(pool.Config().ConnConfig)), core.WithPrefix("shop:lock:"))
+}
+
+// connectorDriver opens every connection through one connector, and ignores the string.
+type connectorDriver struct{ driver.Connector }
+
+func (d connectorDriver) OpenConnector(string) (driver.Connector, error) { return d.Connector, nil }
+func (d connectorDriver) Open(string) (driver.Conn, error)               { return d.Connect(context.Background()) }
+
+// Call it once, because a name can be registered only once.
+func newLocksWithPassword(config pgx.ConnConfig, password func(context.Context) (string, error)) (*core.Locks, error) {
+	connector := stdlib.GetConnector(config, stdlib.OptionBeforeConnect(func(ctx context.Context, c *pgx.ConnConfig) (err error) {
+		c.Password, err = password(ctx)
+		return err
+	}))
+	sql.Register("locks", connectorDriver{connector})
+	return core.New(pglock.Backend("locks", config.ConnString()), core.WithPrefix("shop:lock:"))
+}
+
 func TestPage_Go(t *testing.T) {
-	if !strings.Contains(readFile(t, "docs_test.go"), pageBlocks(t, "go", 1)[0]) {
-		t.Fatal("the page's function differs from newLocks in this file")
+	for _, block := range pageBlocks(t, "go", 3) {
+		if !strings.Contains(readFile(t, "docs_test.go"), block) {
+			t.Fatalf("the page has a block that this file lacks:\n%s", block)
+		}
 	}
 
 	onEachDriver(t, func(t *testing.T, db *database) {
@@ -60,6 +90,52 @@ func TestPage_Go(t *testing.T) {
 		defer lease.Release(t.Context())
 		refusal(t, db.engine(core.WithPrefix("shop:lock:")), "k")
 	})
+}
+
+func TestPage_PoolConfiguredInCode(t *testing.T) {
+	onEachDriver(t, func(t *testing.T, db *database) {
+		config, err := pgxpool.ParseConfig("sslmode=disable pool_max_conns=1")
+		must(t, err)
+		inCode := config.ConnConfig
+		inCode.Host, inCode.Port, inCode.User, inCode.Database = filepath.Dir(db.socket), 5432, "postgres", "postgres"
+		inCode.RuntimeParams["search_path"] = db.name
+		pool, err := pgxpool.NewWithConfig(t.Context(), config)
+		must(t, err)
+		defer pool.Close()
+		busy, err := pool.Acquire(t.Context()) // the locks do not need the pool's connections
+		must(t, err)
+		defer busy.Release()
+
+		locks, err := newLocksBesidePool(pool)
+		must(t, err)
+		defer locks.Close(t.Context())
+		defer acquire(t, locks, "k").Release(t.Context())
+		refusal(t, db.engine(core.WithPrefix("shop:lock:")), "k")
+	})
+}
+
+func TestPage_PasswordThatExpires(t *testing.T) {
+	if slices.Contains(sql.Drivers(), "locks") {
+		t.Skip("the page's driver can be registered only once in a process")
+	}
+	t.Parallel()
+	db := newDatabase(t, startPostgres(t), clients[0])
+	const user = sqltest.PostgresPasswordUser
+	db.exec("CREATE ROLE " + user + " LOGIN SUPERUSER")
+	config, err := pgx.ParseConfig(db.dsn() + " user=" + user)
+	must(t, err)
+
+	var current atomic.Value
+	locks, err := newLocksWithPassword(*config, func(context.Context) (string, error) { return current.Load().(string), nil })
+	must(t, err)
+	defer locks.Close(t.Context())
+
+	for _, password := range []string{"first", "second"} {
+		current.Store(password)
+		db.exec("ALTER ROLE " + user + " PASSWORD '" + password + "'")
+		db.exec(`SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = $1`, user)
+		must(t, acquire(t, locks, password, core.WithWait(time.Minute)).Release(t.Context()))
+	}
 }
 
 func TestPage_SQL(t *testing.T) {

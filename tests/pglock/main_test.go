@@ -9,6 +9,7 @@ package pglock_test
 import (
 	"errors"
 	"flag"
+	"fmt"
 	"sync"
 	"testing"
 
@@ -43,4 +44,29 @@ func async[T any](fn func() (T, error)) (wait func() (T, error)) {
 	wait = sync.OnceValues(fn)
 	go wait()
 	return wait
+}
+
+// inParallel calls fn for 0 to n-1 at once, and fails the test if any call returns an error.
+func inParallel(t *testing.T, n int, fn func(i int) error) {
+	t.Helper()
+	errs := make([]error, n)
+	var calls sync.WaitGroup
+	for i := range n {
+		calls.Go(func() {
+			if err := fn(i); err != nil {
+				errs[i] = fmt.Errorf("call %d: %w", i, err)
+			}
+		})
+	}
+	calls.Wait()
+	must(t, errors.Join(errs...))
+}
+
+// sqlState returns the code of an error that the server sent, or "".
+func sqlState(err error) string {
+	var coded interface{ SQLState() string }
+	if errors.As(err, &coded) {
+		return coded.SQLState()
+	}
+	return ""
 }

@@ -4,6 +4,7 @@ package pglock_test
 
 import (
 	"bytes"
+	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -22,6 +23,8 @@ type proxy struct {
 	upstream string
 	silent   bool
 	marker   []byte // the next statement that contains it loses its reply
+	freezeAt []byte // after the next statement that contains it, its client seems frozen
+	accepted int    // connections
 	requests int    // writes of clients, each of which starts a round trip
 }
 
@@ -67,6 +70,14 @@ func (p *proxy) setSilent(silent bool) { p.locked(func() { p.silent = silent }) 
 // loseReply closes the connection of the next statement that contains marker, once it has run.
 func (p *proxy) loseReply(marker string) { p.locked(func() { p.marker = []byte(marker) }) }
 
+// freezeAfter drops all that a client sends after the next statement that contains marker.
+func (p *proxy) freezeAfter(marker string) { p.locked(func() { p.freezeAt = []byte(marker) }) }
+
+func (p *proxy) countConnections() (n int) {
+	p.locked(func() { n = p.accepted })
+	return n
+}
+
 func (p *proxy) countRequests() (n int) {
 	p.locked(func() { n = p.requests })
 	return n
@@ -75,7 +86,7 @@ func (p *proxy) countRequests() (n int) {
 func (p *proxy) serve(client net.Conn) {
 	defer client.Close()
 	var upstream string
-	p.locked(func() { upstream = p.upstream })
+	p.locked(func() { upstream = p.upstream; p.accepted++ })
 	server, err := net.Dial("unix", upstream)
 	if err != nil {
 		return
@@ -84,12 +95,20 @@ func (p *proxy) serve(client net.Conn) {
 	losesReply := false // guarded by mu
 	go func() {
 		defer server.Close()
+		isFrozen := false
 		forward(server, client, func(request []byte) bool {
+			if isFrozen {
+				io.Copy(io.Discard, client)
+				return false
+			}
 			p.locked(func() {
 				for p.silent {
 					p.changed.Wait()
 				}
 				p.requests++
+				if p.freezeAt != nil && bytes.Contains(request, p.freezeAt) {
+					p.freezeAt, isFrozen = nil, true
+				}
 				if p.marker != nil && bytes.Contains(request, p.marker) {
 					p.marker, losesReply = nil, true
 				}

@@ -48,6 +48,17 @@ func TestNew_UnknownDriver(t *testing.T) {
 	wantText(t, err, `unknown driver "postgresql"`)
 }
 
+func TestNew_SwappedArgumentsHideThePassword(t *testing.T) {
+	for _, dsn := range []string{"postgres://shop:secret@db/shop", "user=shop password=secret"} {
+		_, err := core.New(pglock.Backend(dsn, "pgx"))
+		wantError(t, err, core.ErrInvalidOption)
+		wantText(t, err, "the first argument must be the name of a driver")
+		if strings.Contains(err.Error(), "secret") {
+			t.Errorf("got error %v, want one without the password", err)
+		}
+	}
+}
+
 func TestMalformedURL_HidesThePassword(t *testing.T) {
 	for _, c := range clients {
 		locks, err := core.New(pglock.Backend(c.driver, "postgres://shop:top%secret@/shop?host="+t.TempDir()))

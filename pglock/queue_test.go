@@ -1,0 +1,94 @@
+package pglock
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// The tests with a server are in tests/pglock. These check the choices that timing hides there.
+
+// push adds a call for each key, without starting a worker.
+func (q *queue) push(l lane, k *kind, resultSize int, keys ...string) {
+	for _, key := range keys {
+		c := &call{lane: l, kind: k, arguments: arguments{Key: key}, result: make([]byte, resultSize)}
+		c.place = q.waiting[l].PushBack(c)
+	}
+}
+
+// wantBatches takes batches until no lane is ready, and compares their keys.
+func (q *queue) wantBatches(t *testing.T, want string) {
+	t.Helper()
+	var batches []string
+	for b := q.takeBatchLocked(); b != nil; b = q.takeBatchLocked() {
+		var keys []string
+		for _, c := range b {
+			keys = append(keys, c.arguments.Key)
+		}
+		batches = append(batches, strings.Join(keys, " "))
+	}
+	if got := strings.Join(batches, " | "); got != want {
+		t.Errorf("the statements are %q, want %q", got, want)
+	}
+}
+
+func TestQueue_LanesInOrder(t *testing.T) {
+	var q queue
+	q.push(acquireLane, claimKind, 0, "grant")
+	q.push(releaseLane, releaseKind, 0, "release")
+	q.push(renewLane, extendKind, 0, "renew")
+	q.wantBatches(t, "renew | release | grant")
+}
+
+func TestQueue_NoGrantWhileAReleaseWaits(t *testing.T) {
+	var q queue
+	q.running[releaseLane] = maxLaneStatements
+	q.push(acquireLane, claimKind, 0, "grant")
+	q.push(releaseLane, releaseKind, 0, "release")
+	q.push(renewLane, extendKind, 0, "renew")
+	q.wantBatches(t, "renew")
+
+	q.running[releaseLane]--
+	q.wantBatches(t, "release | grant")
+}
+
+func TestQueue_GrantsDoNotWaitForRenewals(t *testing.T) {
+	var q queue
+	q.running[renewLane] = maxLaneStatements
+	q.push(renewLane, extendKind, 0, "renew")
+	q.push(acquireLane, claimKind, 0, "grant")
+	q.wantBatches(t, "grant")
+}
+
+func TestQueue_BatchHasOneKindAndEachKeyOnce(t *testing.T) {
+	var q queue
+	q.push(acquireLane, claimKind, 0, "a", "a")
+	q.push(acquireLane, extendKind, 0, "join")
+	q.push(acquireLane, claimKind, 0, "b", "a", "a", "a")
+	q.wantBatches(t, "a b | a | join | a") // the lane is then full
+}
+
+func TestQueue_BatchIsLimited(t *testing.T) {
+	var q queue
+	var keys []string
+	for n := range maxBatchCalls + 1 {
+		keys = append(keys, fmt.Sprint(n))
+	}
+	q.push(acquireLane, claimKind, 0, keys...)
+	q.wantBatches(t, strings.Join(keys[:32], " ")+" | 32")
+
+	q.push(releaseLane, releaseKind, 100<<10, "a")
+	q.push(releaseLane, releaseKind, 1<<20, "large")
+	q.push(releaseLane, releaseKind, 100<<10, "b", "c")
+	q.wantBatches(t, "a b | large | c")
+}
+
+func TestQueue_LeavesCallsForConnectingWorkers(t *testing.T) {
+	q := queue{connecting: 2}
+	q.push(acquireLane, claimKind, 0, "a", "b", "c", "d")
+	q.wantBatches(t, "a b | c | d")
+
+	// Nothing is left for a worker that would find the lane full.
+	q.push(acquireLane, claimKind, 0, "e", "f", "g")
+	q.wantBatches(t, "e f g")
+}
