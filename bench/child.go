@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"strings"
 	"time"
 )
 
@@ -17,6 +18,7 @@ const (
 	contenderRole = "contender"
 	waitersRole   = "waiters"
 	proxyRole     = "proxy"
+	distantRole   = "distant-postgres"
 )
 
 func runChild(role, settings string) {
@@ -29,6 +31,8 @@ func runChild(role, settings string) {
 		serveRole(settings, runWaiters)
 	case proxyRole:
 		serveRole(settings, runProxy)
+	case distantRole:
+		serveRole(settings, runDistantPostgres)
 	default:
 		check(fmt.Errorf("unknown role %q", role))
 	}
@@ -69,9 +73,21 @@ func startChild(role string, settings any) *child {
 	return &child{cmd, stdin, bufio.NewReader(stdout)}
 }
 
-func (c *child) waitUntilReady() {
-	_, err := c.stdout.ReadString('\n')
+func (c *child) waitUntilReady() { c.readLine() }
+
+func (c *child) readLine() string {
+	line, err := c.stdout.ReadString('\n')
 	check(err)
+	return strings.TrimSuffix(line, "\n")
+}
+
+// keepUntilCleanup waits until a child that only serves is ready, and ends it after the scenario.
+func (b *bench) keepUntilCleanup(c *child) {
+	c.waitUntilReady()
+	b.Cleanup(func() {
+		c.proceed()
+		c.finish(10*time.Second, new(struct{}))
+	})
 }
 
 // proceed signals the child by closing its input, so the parent's death has the same effect.

@@ -5,5 +5,6 @@
 //
 // It prints the tables, and replaces the sections of the scenarios that ran in the page,
 // results/table.txt and results/bench.txt. It then draws the README's chart from bench.txt; -draw
-// does only that.
+// does only that. With -only, a machine, version or number of rounds that differs from the last full
+// run is noted in those sections.
 package main

@@ -34,6 +34,7 @@ var scenarios = []scenario{
 	{name: "duplicates", run: duplicates, timeout: time.Minute, offPage: true},
 	{name: "sqllock", run: sqlCost, timeout: time.Minute},
 	{name: "postgres", run: postgresLocks, timeout: time.Minute},
+	{name: "managed", run: managedPostgres, timeout: 2 * time.Minute},
 	{name: "leases", run: heldLeases, timeout: time.Minute, offPage: true},
 	{name: "waiters", run: idleWaiters, timeout: time.Minute, offPage: true},
 	{name: "bodies", run: waitingBodies, timeout: time.Minute, offPage: true},
@@ -87,7 +88,8 @@ func runAll(only string, opts options, out output) error {
 	}
 
 	began := time.Now()
-	if err := out.publish("machine", describeMachine(opts.Rounds)); err != nil {
+	note, err := out.publishMachine(describeMachine(opts.Rounds), only != "")
+	if err != nil {
 		return err
 	}
 
@@ -95,6 +97,7 @@ func runAll(only string, opts options, out output) error {
 	for _, s := range selected {
 		r, err := runInOwnProcess(s, opts)
 		if err == nil {
+			r.Tables += note
 			err = out.publish(s.name, r)
 		}
 		if err != nil {

@@ -32,6 +32,26 @@ func (o output) publish(name string, r report) error {
 	return updateFile(o.page, name, r.Tables, false)
 }
 
+// publishMachine publishes the description of the machine. A partial run leaves the earlier one,
+// which the other scenarios' figures need. If this one differs, it is returned as a note for the
+// sections that the run replaces.
+func (o output) publishMachine(machine report, partial bool) (note string, err error) {
+	table, err := os.ReadFile(filepath.Join(o.dir, "table.txt"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+
+	_, earlier, _, found := cutSection(string(table), "machine")
+	switch {
+	case !partial || !found:
+		return "", o.publish("machine", machine)
+	case strings.HasPrefix(earlier, strings.TrimSpace(machine.Tables)):
+		return "", nil
+	default:
+		return machine.Tables, nil
+	}
+}
+
 // updateFile replaces a section of a file. A missing section is appended if add is set.
 func updateFile(path, name, content string, add bool) error {
 	old, err := os.ReadFile(path)

@@ -3,14 +3,12 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"database/sql"
 	"errors"
 	"fmt"
 	"net/http"
-	"sync"
 	"time"
 
-	"github.com/gin-gonic/gin"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/pglock"
@@ -23,13 +21,7 @@ const (
 	onRedisName    = "latchkit on Redis"
 )
 
-// The lock that a service would write for itself: no renewal, fencing token or stored result.
-const (
-	bareSchema  = `CREATE TABLE bare_locks (key text COLLATE "C" PRIMARY KEY, owner text NOT NULL, expires timestamptz NOT NULL)`
-	bareAcquire = `INSERT INTO bare_locks VALUES ($1, $2, now() + $3 * interval '1 second')
-		ON CONFLICT (key) DO UPDATE SET owner = excluded.owner, expires = excluded.expires WHERE bare_locks.expires < now()`
-	bareRelease = `DELETE FROM bare_locks WHERE key = $1 AND owner = $2`
-)
+const loopbackCallers = 32
 
 // postgresLocks measures a locked gin request on PostgreSQL, beside bare statements and Redis.
 func postgresLocks(b *bench) {
@@ -50,18 +42,17 @@ func postgresLocks(b *bench) {
 	for _, c := range []struct {
 		title   string
 		callers int
-	}{{"1 caller", 1}, {"32 callers", maxCallers}} {
+	}{{"1 caller", 1}, {"32 callers", loopbackCallers}} {
 		r := b.compare(c.title, candidates, func(name string, _ int) sample {
 			s := services[name]
-			s.flood(c.callers, 100*time.Millisecond) // opens the connections and prepares the statements
+			s.flood(c.callers, 100*time.Millisecond, nil) // opens the connections and prepares the statements
 
-			readCPU, finish := server.startCPUClock(), startSample(nil)
+			var redisServers []*redis.Client
 			if name == onRedisName {
-				finish = startSample(counted)
+				redisServers = counted
 			}
-			ops, latency := s.flood(c.callers, 700*time.Millisecond)
-			measured := finish(ops)
-			measured.Latency = latency
+			readCPU := server.startCPUClock()
+			measured := s.flood(c.callers, 700*time.Millisecond, redisServers)
 			if name != onRedisName {
 				measured.Server.CPU = readCPU()
 			}
@@ -70,72 +61,29 @@ func postgresLocks(b *bench) {
 		rows = append(rows,
 			r.rowWithRatios(c.title+": median latency, ms", candidates, sample.p50),
 			r.rowWithRatios(c.title+": server CPU, µs", candidates, sample.serverCPU),
-			r.rowWithRatios(c.title+": requests a second", candidates, func(s sample) float64 { return 1e9 / s.nanos() }))
+			r.rowWithRatios(c.title+": requests a second", candidates, sample.rate))
 	}
 
 	b.table(append(cells(server.name()), candidates...), rows...)
 	b.countStatements(server)
 }
 
-func startPostgresService(server *postgres) *service {
-	locks, err := core.New(pglock.Backend("pgx", server.dsn))
+func newPostgresLocks(dsn string) *core.Locks {
+	locks, err := core.New(pglock.Backend("pgx", dsn))
 	check(err)
+	return locks
+}
 
-	s := &service{locks: locks}
+func startPostgresService(server *postgres) *service {
+	s := &service{locks: newPostgresLocks(server.dsn)}
 	s.listen(onPostgresName)
 	return s
 }
 
 func startBareSQLService(server *postgres) *service {
-	db, err := sql.Open("pgx", server.dsn)
-	check(err)
-	db.SetMaxIdleConns(maxCallers)
-
-	s := &service{db: db}
+	s := &service{db: openPool(server.dsn, loopbackCallers)}
 	s.listen(bareSQLName)
 	return s
-}
-
-func bareSQLMiddleware(db *sql.DB) gin.HandlerFunc {
-	return func(c *gin.Context) {
-		ctx, key, owner := c.Request.Context(), "order:"+c.Param("order"), rand.Text()
-		result, err := db.ExecContext(ctx, bareAcquire, key, owner, lockTTL.Seconds())
-		check(err)
-		granted, err := result.RowsAffected()
-		check(err)
-		if granted == 0 {
-			c.AbortWithStatus(http.StatusConflict)
-			return
-		}
-
-		defer func() {
-			_, err := db.ExecContext(context.WithoutCancel(ctx), bareRelease, key, owner)
-			check(err)
-		}()
-		c.Next()
-	}
-}
-
-// flood sends requests for new orders. Each caller sends its next one when it has a response.
-func (s *service) flood(callers int, duration time.Duration) (ops int64, latency histogram) {
-	var mu sync.Mutex // guards the results
-	var running sync.WaitGroup
-	end := time.Now().Add(duration)
-	for range callers {
-		running.Go(func() {
-			for began := time.Now(); began.Before(end); began = time.Now() {
-				checkStatus(s.post(lockRoute, rand.Text()), http.StatusCreated)
-				took := time.Since(began)
-
-				mu.Lock()
-				ops++
-				latency.add(took)
-				mu.Unlock()
-			}
-		})
-	}
-	running.Wait()
-	return ops, latency
 }
 
 // countStatements reports the round trips and commits of each kind of request. The services are new,

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,21 +19,57 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 )
 
-// postgres is a PostgreSQL on loopback whose commits wait for the disk, and its counters.
+// postgres is a PostgreSQL and its counters.
 type postgres struct {
-	db *sql.DB // one connection, whose round trips are not counted
+	addr string  // only on loopback
+	db   *sql.DB // one connection, whose round trips are not counted
 
 	dsn        string       // for the driver pgx
 	roundTrips atomic.Int64 // on the connections of dsn
 }
 
+// startPostgres starts a server on loopback whose commits wait for the disk.
 func (b *bench) startPostgres(schema string) *postgres {
 	port := redistest.Port(b)
 	server, err := sqltest.StartPostgres(sqltest.PostgresOptions{Fsync: true, Port: port})
 	check(err)
 	b.Cleanup(server.Stop)
 
-	config, err := pgx.ParseConfig(fmt.Sprintf("postgres://postgres@127.0.0.1:%d/postgres?sslmode=disable", port))
+	addr := fmt.Sprintf("127.0.0.1:%d", port)
+	p := connectPostgres(postgresURL(addr), schema)
+	p.addr = addr
+	return p
+}
+
+func postgresURL(addr string) string {
+	return "postgres://postgres@" + addr + "/postgres?sslmode=disable"
+}
+
+type distantSettings struct{ RoundTrip, Commit time.Duration }
+
+// startDistantPostgres returns the connection string of a server whose commits wait for a standby.
+// As with startProxy, the delays come from another process.
+func (b *bench) startDistantPostgres(roundTrip, commit time.Duration) (dsn string) {
+	server := startChild(distantRole, distantSettings{roundTrip, commit})
+	socket := server.readLine()
+	b.keepUntilCleanup(server)
+	return "user=postgres dbname=postgres port=5432 sslmode=disable host=" + filepath.Dir(socket)
+}
+
+func runDistantPostgres(s distantSettings) struct{} {
+	runtime.GOMAXPROCS(proxyThreads)
+	server, err := sqltest.StartDistantPostgres(sqltest.DistantOptions{RoundTrip: s.RoundTrip, Commit: s.Commit, Sleep: sleepExactly})
+	check(err)
+	defer server.Stop()
+
+	fmt.Println(server.Socket())
+	waitForParent()
+	return struct{}{}
+}
+
+// connectPostgres connects to a server, and creates the tables.
+func connectPostgres(dsn, schema string) *postgres {
+	config, err := pgx.ParseConfig(dsn)
 	check(err)
 	p := &postgres{db: stdlib.OpenDB(*config)}
 	p.db.SetMaxOpenConns(1)

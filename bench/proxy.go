@@ -1,14 +1,12 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
-	"io"
-	"net"
 	"runtime"
 	"time"
 
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 )
 
 type proxySettings struct {
@@ -21,63 +19,19 @@ type proxySettings struct {
 // CPU time and allocations are not counted as the client's.
 func (b *bench) startProxy(upstream string, delay time.Duration) (addr string) {
 	addr = fmt.Sprintf("127.0.0.1:%d", redistest.Port(b))
-	proxy := startChild(proxyRole, proxySettings{addr, upstream, delay})
-	proxy.waitUntilReady()
-
-	b.Cleanup(func() {
-		proxy.proceed()
-		proxy.finish(10*time.Second, new(struct{}))
-	})
+	b.keepUntilCleanup(startChild(proxyRole, proxySettings{addr, upstream, delay}))
 	return addr
 }
 
-func runProxy(s proxySettings) struct{} {
-	// A goroutine in sleepExactly keeps its scheduler slot for a while, so provide plenty.
-	runtime.GOMAXPROCS(32)
+// proxyThreads is plenty, because a goroutine in sleepExactly keeps its scheduler slot for a while.
+const proxyThreads = 32
 
-	listener, err := net.Listen("tcp", s.Listen)
+func runProxy(s proxySettings) struct{} {
+	runtime.GOMAXPROCS(proxyThreads)
+	stop, err := sqltest.Delay{Network: "tcp", Listen: s.Listen, Upstream: s.Upstream, Replies: s.Delay, Sleep: sleepExactly}.Start()
 	check(err)
-	go func() {
-		for {
-			client, err := listener.Accept()
-			check(err)
-			go s.forward(client)
-		}
-	}()
+	defer stop()
 
 	waitForParent()
 	return struct{}{}
-}
-
-func (s proxySettings) forward(client net.Conn) {
-	defer client.Close()
-	server, err := net.Dial("tcp", s.Upstream)
-	check(err)
-	go func() {
-		_, _ = io.Copy(server, client)
-		server.Close()
-	}()
-
-	// Reading goes on while replies wait, so that each is late by the same time.
-	type reply struct {
-		data []byte
-		due  time.Time
-	}
-	replies := make(chan reply, 1024)
-	go func() {
-		defer close(replies)
-		buffer := make([]byte, 64<<10)
-		for {
-			n, err := server.Read(buffer)
-			if err != nil {
-				return
-			}
-			replies <- reply{bytes.Clone(buffer[:n]), time.Now().Add(s.Delay)}
-		}
-	}()
-
-	for r := range replies {
-		sleepExactly(time.Until(r.due))
-		_, _ = client.Write(r.data) // the copy above notices a client that has gone
-	}
 }

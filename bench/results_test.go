@@ -92,6 +92,26 @@ func TestUpdateFile_ReplacesOnlyItsSection(t *testing.T) {
 	}
 }
 
+func TestPublishMachine_PartialRunKeepsTheDescription(t *testing.T) {
+	out := output{dir: t.TempDir()}
+	for _, run := range []struct {
+		machine              string
+		partial              bool
+		wantNote, wantStored string
+	}{
+		{"Rounds: 5.", true, "", "Rounds: 5."},
+		{"Rounds: 5.", true, "", "Rounds: 5."},
+		{"Rounds: 1.", true, "Rounds: 1.", "Rounds: 5."},
+		{"Rounds: 3.", false, "", "Rounds: 3."},
+	} {
+		note, err := out.publishMachine(report{Tables: run.machine}, run.partial)
+		_, stored, _, _ := cutSection(readFile(t, filepath.Join(out.dir, "table.txt")), "machine")
+		if note != run.wantNote || stored != run.wantStored || err != nil {
+			t.Errorf("%+v: got the note %q, the description %q and error %v", run, note, stored, err)
+		}
+	}
+}
+
 func TestHistogram_Quantiles(t *testing.T) {
 	var h, upper histogram
 	for i := 1; i <= 500; i++ {

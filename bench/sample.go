@@ -68,6 +68,7 @@ func (s sample) perOp(total float64) float64 {
 }
 
 func (s sample) nanos() float64       { return s.perOp(float64(s.Elapsed)) }
+func (s sample) rate() float64        { return 1e9 / s.nanos() }
 func (s sample) micros() float64      { return s.nanos() / 1e3 }
 func (s sample) millis() float64      { return s.nanos() / 1e6 }
 func (s sample) allocs() float64      { return s.perOp(float64(s.Allocs)) }

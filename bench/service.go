@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +36,7 @@ var (
 // service is one instance of a gin service on a socket, with connections of its own.
 type service struct {
 	server *httptest.Server
-	rdb    *redis.Client // nil on PostgreSQL
+	rdb    *redis.Client // only for startService
 	db     *sql.DB       // only for bare statements
 	locks  *core.Locks   // nil for bare statements
 	runs   atomic.Int64  // of the handler
@@ -56,19 +58,25 @@ func startService(addr, candidate string) *service {
 	return s
 }
 
-// maxCallers is the greatest number of clients that call a service at once.
-const maxCallers = 32
+// capacityCallers is the greatest number of clients that call a service at once.
+const capacityCallers = 512
 
 func (s *service) listen(candidate string) {
 	r := newGin()
 	for _, route := range routes {
-		r.POST(route.path+":order", append(s.middleware(candidate, route), func(c *gin.Context) {
-			s.runs.Add(1)
-			c.String(http.StatusCreated, "paid")
-		})...)
+		r.POST(route.path+":order", append(s.middleware(candidate, route), s.respond)...)
 	}
-	s.server = httptest.NewServer(r)
-	s.server.Client().Transport = &http.Transport{MaxIdleConnsPerHost: maxCallers}
+	s.serve(r)
+}
+
+func (s *service) serve(handler http.Handler) {
+	s.server = httptest.NewServer(handler)
+	s.server.Client().Transport = &http.Transport{MaxIdleConnsPerHost: capacityCallers}
+}
+
+func (s *service) respond(c *gin.Context) {
+	s.runs.Add(1)
+	c.String(http.StatusCreated, "paid")
 }
 
 func (s *service) middleware(candidate string, route route) (chain []gin.HandlerFunc) {
@@ -121,6 +129,40 @@ func (s *service) post(route route, order string) int {
 	_, err = io.Copy(io.Discard, response.Body)
 	check(err)
 	return response.StatusCode
+}
+
+// flood sends requests for new orders, and reads the counters of servers. Each caller sends its next
+// request when it has a response, and the clock runs until the last. A 503 counts as an error.
+func (s *service) flood(callers int, duration time.Duration, servers []*redis.Client) sample {
+	var (
+		running sync.WaitGroup
+		mu      sync.Mutex // guards seen
+		seen    sample
+	)
+	finish, end := startSample(servers), time.Now().Add(duration)
+	for range callers {
+		running.Go(func() {
+			for began := time.Now(); began.Before(end); began = time.Now() {
+				status := s.post(lockRoute, rand.Text())
+				took := time.Since(began)
+
+				mu.Lock()
+				if status == http.StatusServiceUnavailable {
+					seen.Errors++
+				} else {
+					checkStatus(status, http.StatusCreated)
+					seen.Ops++
+					seen.Latency.add(took)
+				}
+				mu.Unlock()
+			}
+		})
+	}
+	running.Wait()
+
+	measured := finish(0)
+	measured.merge(seen)
+	return measured
 }
 
 func (s *service) close() {

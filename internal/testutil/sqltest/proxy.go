@@ -3,6 +3,7 @@ package sqltest
 import (
 	"bytes"
 	"context"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -70,6 +71,10 @@ func (d Delay) connect(ctx context.Context, client net.Conn) {
 // forward copies one direction. When from ends, it delivers what is on its way and then closes to.
 func (d Delay) forward(to, from net.Conn, delay time.Duration) {
 	defer to.Close()
+	if delay == 0 {
+		_, _ = io.Copy(to, from)
+		return
+	}
 
 	type chunk struct {
 		data []byte
