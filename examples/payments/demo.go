@@ -105,7 +105,7 @@ func runInstance(ctx context.Context, out io.Writer, args []string) error {
 	})
 }
 
-// payWithoutRecord relies on Redis alone.
+// payWithoutRecord relies on the locks and the stored response alone.
 func (s *store) payWithoutRecord(ctx context.Context, order, cents int64) (payment, error) {
 	tx, err := s.BeginTx(ctx, nil)
 	if err != nil {

@@ -5,6 +5,8 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
+	"database/sql"
 	"errors"
 	"fmt"
 	"io"
@@ -17,14 +19,14 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/internal/demo"
-	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 func TestMain(m *testing.M) {
 	demo.Child(runInstance)
-	leakcheck.Main(m)
+	sqltest.Main(m)
 }
 
 func TestDemo_EmbeddedRedisAndSQLite(t *testing.T) {
@@ -34,23 +36,28 @@ func TestDemo_EmbeddedRedisAndSQLite(t *testing.T) {
 
 func TestDemo_RedisAndPostgres(t *testing.T) {
 	t.Parallel()
-	sqltest.Require(t, "postgres")
-	postgres, err := sqltest.StartPostgres(sqltest.PostgresOptions{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer postgres.Stop()
+	db, url := newDatabase(t)
+	checkDemo(t, redistest.Start(t).Addr(), url)
 
-	checkDemo(t, redistest.Start(t).Addr(), "postgres://postgres@/postgres?port=5432&host="+filepath.Dir(postgres.Socket()))
+	if n := count(t, db, `pg_tables WHERE tablename = 'latchkit_locks'`); n != 0 {
+		t.Error("the table latchkit_locks was created, although the locks are in Redis")
+	}
+}
+
+func TestDemo_PostgresAlone(t *testing.T) {
+	t.Parallel()
+	db, url := newDatabase(t)
+	checkDemo(t, "", url)
+
+	if n := count(t, db, `latchkit_locks WHERE result IS NOT NULL`); n != 2 {
+		t.Errorf("latchkit_locks has %d stored responses, want those of the 2 retries", n)
+	}
 }
 
 // checkDemo expects the output that the README shows.
 func checkDemo(t *testing.T, redisAddr, postgresURL string) {
 	var out bytes.Buffer
-	err := demo.Run(t.Context(), &out, redisAddr, func(ctx context.Context, out io.Writer, redisAddr string) error {
-		return run(ctx, out, config{redisAddr: redisAddr, postgresURL: postgresURL})
-	})
-	if err != nil {
+	if err := run(t.Context(), &out, config{redisAddr: redisAddr, postgresURL: postgresURL}); err != nil {
 		t.Fatal(err)
 	}
 
@@ -101,15 +108,18 @@ func TestServe_Responses(t *testing.T) {
 // A request outlasts the server's shutdown. Its payment is committed, so its response must be stored.
 func TestServe_ShutdownWithOpenRequest(t *testing.T) {
 	t.Parallel()
-	cfg := config{
-		listenAddr: "127.0.0.1:0", redisAddr: redistest.Start(t).Addr(),
-		sqliteFile: filepath.Join(t.TempDir(), "payments.db"), shutdownTimeout: time.Millisecond,
-	}
-	db, err := openStore(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer db.Close()
+	t.Run("Redis", func(t *testing.T) {
+		checkShutdown(t, config{redisAddr: redistest.Start(t).Addr(), sqliteFile: filepath.Join(t.TempDir(), "payments.db")})
+	})
+	t.Run("PostgreSQL", func(t *testing.T) {
+		_, url := newDatabase(t)
+		checkShutdown(t, config{postgresURL: url})
+	})
+}
+
+func checkShutdown(t *testing.T, cfg config) {
+	cfg.listenAddr, cfg.shutdownTimeout = "127.0.0.1:0", time.Millisecond
+	db := openTestStore(t, cfg)
 
 	committed := make(chan struct{})
 	addr, stop := start(t, func(ctx context.Context, out io.Writer) error {
@@ -143,6 +153,82 @@ func TestServe_ShutdownWithOpenRequest(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Errorf("shutdown: %v", err)
 	}
+}
+
+func TestServe_StartUpCheck(t *testing.T) {
+	t.Parallel()
+	_, url := newDatabase(t)
+	db := openTestStore(t, config{postgresURL: url})
+
+	// The locks' connections cannot write, like those to a replica. A service that starts anyway ends
+	// at the deadline.
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	var out bytes.Buffer
+	err := serve(ctx, &out, config{listenAddr: "127.0.0.1:0", postgresURL: url + "&default_transaction_read_only=on"}, db, db.pay)
+	if !errors.Is(err, core.ErrUnavailable) || out.Len() > 0 {
+		t.Errorf("got error %v and the output %q, want ErrUnavailable before it listens", err, &out)
+	}
+}
+
+func TestServe_SweepsExpiredRecords(t *testing.T) {
+	t.Parallel()
+	_, url := newDatabase(t)
+	cfg := config{listenAddr: "127.0.0.1:0", postgresURL: url}
+	db := openTestStore(t, cfg)
+	if _, err := db.Exec(`INSERT INTO latchkit (id, expires) VALUES ('old', now() - interval '1 hour')`); err != nil {
+		t.Fatal(err)
+	}
+
+	_, stop := start(t, func(ctx context.Context, out io.Writer) error { return run(ctx, out, cfg) })
+	testwait.Until(t, "the expired record is deleted", func() bool { return count(t, db.DB, "latchkit") == 0 })
+	if err := stop(); err != nil {
+		t.Errorf("shutdown: %v", err)
+	}
+}
+
+// newDatabase creates an empty PostgreSQL database.
+func newDatabase(t *testing.T) (db *sql.DB, url string) {
+	t.Helper()
+	sqltest.Require(t, "postgres")
+	server, err := sqltest.SharedPostgres()
+	if err != nil {
+		t.Fatal(err)
+	}
+	open := func(name string) (*sql.DB, string) {
+		url := "postgres://postgres@/" + name + "?port=5432&host=" + filepath.Dir(server.Socket())
+		db, err := sql.Open("pgx", url)
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { db.Close() })
+		return db, url
+	}
+
+	name := "shop_" + strings.ToLower(rand.Text())
+	admin, _ := open("postgres")
+	if _, err := admin.Exec("CREATE DATABASE " + name); err != nil {
+		t.Fatal(err)
+	}
+	return open(name)
+}
+
+func openTestStore(t *testing.T, cfg config) *store {
+	t.Helper()
+	db, err := openStore(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func count(t *testing.T, db *sql.DB, from string) (n int) {
+	t.Helper()
+	if err := db.QueryRow("SELECT count(*) FROM " + from).Scan(&n); err != nil {
+		t.Fatal(err)
+	}
+	return n
 }
 
 // start runs a service until stop is called, which returns the service's error.

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/gin-gonic/gin"
-	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/ginlock"
@@ -25,7 +24,8 @@ const (
 	// lockTTL is how long a dead instance blocks its orders. It is short to keep the demonstration
 	// quick. The default of 30 s suits most services.
 	lockTTL = 2 * time.Second
-	// idempotencyWindow is how long a client may retry. It applies to Redis and to the database.
+	// idempotencyWindow is how long a client may retry. It applies to the stored response and to
+	// sqllock's record.
 	idempotencyWindow = 24 * time.Hour
 	sweepInterval     = 10 * time.Minute
 	// closeTimeout follows config.shutdownTimeout. Together they must fit into the time between
@@ -35,7 +35,7 @@ const (
 
 type config struct {
 	listenAddr  string
-	redisAddr   string
+	redisAddr   string // if empty, the locks are in PostgreSQL
 	postgresURL string
 	sqliteFile  string // used if postgresURL is empty
 
@@ -53,12 +53,11 @@ func serve(ctx context.Context, out io.Writer, cfg config, db *store, pay payFun
 	}
 	defer listener.Close()
 
-	rdb := redis.NewClient(&redis.Options{Addr: cfg.redisAddr, DialerRetries: 1})
-	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("payments:lock:"), core.WithTTL(lockTTL))
+	locks, disconnect, err := openLocks(ctx, cfg, db)
 	if err != nil {
 		return err
 	}
+	defer disconnect()
 
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -82,16 +81,12 @@ func serve(ctx context.Context, out io.Writer, cfg config, db *store, pay payFun
 	return errors.Join(serveErr, err)
 }
 
-// shutDown lets the requests finish, and then waits until their responses are stored in Redis.
+// shutDown lets the requests finish, and then waits until their responses are stored.
 func shutDown(server *http.Server, locks *core.Locks, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	err := server.Shutdown(ctx)
-
-	// Close needs time of its own, because one slow request uses up all of the server's.
-	ctx, cancel = context.WithTimeout(context.Background(), closeTimeout)
-	defer cancel()
-	return errors.Join(err, locks.Close(ctx))
+	return errors.Join(err, closeLocks(locks))
 }
 
 func newRouter(locks *core.Locks, pay payFunc) http.Handler {
@@ -155,6 +150,7 @@ func handlePayment(c *gin.Context, pay payFunc) {
 	}
 }
 
+// sweepPeriodically deletes sqllock's expired records, which nothing else does.
 func sweepPeriodically(ctx context.Context, db *store) {
 	for {
 		if _, err := db.dialect.Sweep(ctx, db.DB); err != nil && ctx.Err() == nil {

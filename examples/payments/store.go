@@ -21,6 +21,9 @@ const schema = `
 	CREATE TABLE IF NOT EXISTS example_orders (id BIGINT PRIMARY KEY, cents_due BIGINT NOT NULL);
 	CREATE TABLE IF NOT EXISTS example_charges (id TEXT PRIMARY KEY, order_id BIGINT NOT NULL, cents BIGINT NOT NULL)`
 
+// maxConnections keeps a burst of payments from taking the connections that pglock needs.
+const maxConnections = 10
+
 type store struct {
 	*sql.DB
 	dialect sqllock.Dialect
@@ -45,6 +48,9 @@ func openStore(ctx context.Context, cfg config) (*store, error) {
 	if err != nil {
 		return nil, err
 	}
+	db.SetMaxOpenConns(maxConnections)
+	db.SetMaxIdleConns(maxConnections)
+
 	for _, statement := range []string{dialect.Schema(), schema} {
 		if _, err := db.ExecContext(ctx, statement); err != nil {
 			return nil, errors.Join(fmt.Errorf("create the tables: %w", err), db.Close())

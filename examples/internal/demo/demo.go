@@ -19,12 +19,23 @@ import (
 // Main is the main function of an example. It adds the flag -redis, parses the flags, and calls
 // run with a context that SIGINT or SIGTERM cancels.
 func Main(run func(ctx context.Context, out io.Writer, redisAddr string) error) {
-	addr := flag.String("redis", "", "`host:port` of a Redis; an embedded one unless set")
+	start("`host:port` of a Redis; an embedded one unless set", func(ctx context.Context, out io.Writer, redisAddr string) error {
+		return Run(ctx, out, redisAddr, run)
+	})
+}
+
+// MainWithoutEmbedded is [Main] for an example that may need no Redis. Without -redis, run gets "".
+func MainWithoutEmbedded(run func(ctx context.Context, out io.Writer, redisAddr string) error) {
+	start("`host:port` of a Redis for the locks", run)
+}
+
+func start(redisUsage string, run func(context.Context, io.Writer, string) error) {
+	addr := flag.String("redis", "", redisUsage)
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := Run(ctx, os.Stdout, *addr, run); err != nil {
+	if err := run(ctx, os.Stdout, *addr); err != nil {
 		fmt.Fprintf(os.Stderr, "%s: %v\n", filepath.Base(os.Args[0]), err)
 		os.Exit(1)
 	}
