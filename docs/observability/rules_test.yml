@@ -74,7 +74,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'latchkit_acquire_duration_seconds_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",latchkit_outcome="acquired"}', values: '0+100x10 1000x20'}
-      - {series: 'latchkit_acquire_duration_seconds_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",latchkit_outcome="error"}', values: '_x10 1+100x5 501x20'}
+      - {series: 'latchkit_acquire_duration_seconds_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",latchkit_outcome="error",error_type="unavailable"}', values: '_x10 1+100x5 501x20'}
     alert_rule_test:
       - {alertname: LatchkitAcquiresFail, eval_time: 10m, exp_alerts: []}
       - alertname: LatchkitAcquiresFail
@@ -108,6 +108,74 @@ tests:
             exp_annotations:
               summary: 'Locks of order were lost while a held them (unavailable)'
               runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#locks-are-lost
+
+  - name: each name is judged separately, and the guide's filter excludes a job
+    interval: 1m
+    input_series:
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="idempotency",le="1"}', values: '0+10000x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="idempotency",le="2.5"}', values: '0+10000x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="idempotency",le="+Inf"}', values: '0+10000x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",le="1"}', values: '0+95x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",le="2.5"}', values: '0+100x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",le="+Inf"}', values: '0+100x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="report",le="1"}', values: '0+0x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="report",le="2.5"}', values: '0+1x60'}
+      - {series: 'latchkit_acquire_duration_seconds_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="report",le="+Inf"}', values: '0+1x60'}
+      - {series: 'latchkit_hold_ttl_ratio_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="idempotency",le="0.75"}', values: '0+10000x60'}
+      - {series: 'latchkit_hold_ttl_ratio_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="idempotency"}', values: '0+10000x60'}
+      - {series: 'latchkit_hold_ttl_ratio_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="report",le="0.75"}', values: '0+0x60'}
+      - {series: 'latchkit_hold_ttl_ratio_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="report"}', values: '0+1x60'}
+    alert_rule_test:
+      - alertname: LatchkitWaitSlow
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_name: order}
+            exp_annotations:
+              summary: 'The p99 time to acquire order on redis is 2.2s in a'
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#waits-are-long
+          - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_name: report}
+            exp_annotations:
+              summary: 'The p99 time to acquire report on redis is 2.485s in a'
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#waits-are-long
+      - alertname: LatchkitHoldNearTTL
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_name: report}
+            exp_annotations:
+              summary: '100% of the locks of report are held longer than three quarters of their TTL by a'
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#renewals-are-late
+    promql_expr_test:
+      - expr: 'count by (latchkit_name) (latchkit:acquire_duration_seconds:p99_5m{latchkit_name!~"report|jobs"} > 1)'
+        eval_time: 20m
+        exp_samples: [{labels: '{latchkit_name="order"}', value: 1}]
+
+  - name: errors of all names and types count together
+    interval: 1m
+    input_series:
+      - {series: 'latchkit_acquire_duration_seconds_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",latchkit_outcome="acquired"}', values: '0+92x20'}
+      - {series: 'latchkit_acquire_duration_seconds_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",latchkit_outcome="error",error_type="unavailable"}', values: '0+4x20'}
+      - {series: 'latchkit_acquire_duration_seconds_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="idempotency",latchkit_outcome="error",error_type="denied"}', values: '0+4x20'}
+    alert_rule_test:
+      - alertname: LatchkitAcquiresFail
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis}
+            exp_annotations:
+              summary: '8% of the acquires by a on redis fail'
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+
+  - name: one renewal fails
+    interval: 1m
+    input_series:
+      - {series: 'latchkit_renewal_failures_total{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",error_type="unavailable"}', values: '0x10 1x20'}
+    alert_rule_test:
+      - alertname: LatchkitRenewalsFail
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, error_type: unavailable}
+            exp_annotations:
+              summary: 'Renewals by a on redis fail (unavailable)'
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
 
   - name: fallback active
     interval: 1m

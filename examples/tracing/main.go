@@ -12,6 +12,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"fmt"
@@ -55,7 +56,7 @@ func serve(ctx context.Context, out io.Writer, spans *telemetry, redisAddr strin
 	}
 	defer second.stop()
 
-	shop, stop, err := newShop(spans.service("shop"), first.addr, second.addr)
+	shop, stop, err := newShop(redisAddr, spans.service("shop"), first.addr, second.addr)
 	if err != nil {
 		return err
 	}
@@ -84,7 +85,7 @@ func serve(ctx context.Context, out io.Writer, spans *telemetry, redisAddr strin
 // overlapPayments starts two payments of one order. It returns when the first holds the lock and the
 // second waits for it.
 func overlapPayments(ctx context.Context, url string, first, second *orders, results chan result) error {
-	pay := func() { results <- post(url + "/orders/42/pay") }
+	pay := func() { results <- post(ctx, url+"/orders/42/pay") }
 
 	go pay()
 	select {
@@ -109,10 +110,17 @@ type result struct {
 	err           error
 }
 
-func post(url string) result {
+// post sends a new submission, which has an idempotency key of its own.
+func post(ctx context.Context, url string) result {
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
+	if err != nil {
+		return result{err: err}
+	}
+	request.Header.Set("Idempotency-Key", rand.Text())
+
 	client := http.Client{Timeout: time.Minute}
 	defer client.CloseIdleConnections()
-	reply, err := client.Post(url, "", nil)
+	reply, err := client.Do(request)
 	if err != nil {
 		return result{err: err}
 	}

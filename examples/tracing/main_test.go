@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -29,10 +30,11 @@ func TestRun_PrintsTrees(t *testing.T) {
 		t.Fatalf("%d payments, %d trees", len(payments), len(trees))
 	}
 	for _, tree := range trees {
-		// The shop's server span, both ends of its gRPC call, and then the lock and the work.
+		// The shop's server span and lock, both ends of its gRPC call, and then the order's lock and the work.
 		for _, line := range []string{
-			`shop +POST /orders/:order/pay `, `shop +└─ shop.Orders/Pay `, `orders-. +└─ shop.Orders/Pay `,
-			`orders-. +├─ lock.acquire .*order:42, acquired`, `orders-. +│  .─ redis.pipeline set time`, `orders-. +├─ charge the card`, `orders-. +└─ lock.release .*of `,
+			`shop +POST /orders/:order/pay `, `shop +├─ lock.acquire .* idempotency, acquired`, `shop +├─ shop.Orders/Pay `,
+			`orders-. +│  └─ shop.Orders/Pay `, `orders-. +│ +├─ lock.acquire .* order, acquired`, `orders-. +│ +│  .─ redis.pipeline set time`,
+			`orders-. +│ +├─ charge the card`, `orders-. +│ +└─ lock.release .* order, of `, `shop +└─ lock.release .* idempotency, of `,
 		} {
 			if !regexp.MustCompile(line).MatchString(tree) {
 				t.Errorf("no line like %q in\n%s", line, tree)
@@ -63,12 +65,17 @@ func TestRun_OTLP(t *testing.T) {
 		traces[a[1]] = true
 	}
 	acquires := receiver.Spans("lock.acquire")
-	if len(acquires) != 2 || len(traces) != 2 {
+	if len(acquires) != 4 || len(traces) != 2 {
 		t.Fatalf("%d acquires, %d trace IDs were printed", len(acquires), len(traces))
 	}
+	var services []string
 	for _, a := range acquires {
-		if !traces[hex.EncodeToString(a.TraceId)] || !strings.HasPrefix(a.Service, "orders-") {
+		services = append(services, a.Service)
+		if !traces[hex.EncodeToString(a.TraceId)] {
 			t.Errorf("an acquire of %s in another trace %x", a.Service, a.TraceId)
 		}
+	}
+	if slices.Sort(services); !slices.Equal(services, []string{"orders-1", "orders-2", "shop", "shop"}) {
+		t.Errorf("the acquires are from %v, want one from each replica and two from the shop", services)
 	}
 }

@@ -3,16 +3,11 @@ package main
 import (
 	"context"
 	"net"
-	"regexp"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/examples/internal/demo/rpc"
 	"github.com/latchkit/latchkit/grpclock"
-	"github.com/latchkit/latchkit/otellock"
-	"github.com/redis/go-redis/extra/redisotel/v9"
-	"github.com/redis/go-redis/v9"
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
@@ -35,18 +30,7 @@ type orders struct {
 }
 
 func startOrders(redisAddr string, tp trace.TracerProvider, proceed <-chan struct{}) (*orders, error) {
-	// Before go-redis 9.24, hooks see the commands of locks only with the last two options.
-	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1, ContextTimeoutEnabled: true, MaxRetries: -1})
-	if err := redisotel.InstrumentTracing(rdb, redisotel.WithTracerProvider(tp), redisotel.WithCallerEnabled(false)); err != nil {
-		return nil, err
-	}
-
-	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"), core.WithTracer(otellock.New(
-		otellock.WithTracerProvider(tp),
-		otellock.WithHolderLink(),
-		otellock.WithKeyAttribute(func(key string) string { return key }), // order numbers are not secret here
-		otellock.WithName(regexp.MustCompile(`^order\b`).FindString),
-	)))
+	locks, closeLocks, err := openLocks(redisAddr, tp)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +55,7 @@ func startOrders(redisAddr string, tp trace.TracerProvider, proceed <-chan struc
 	go func() { _ = server.Serve(listener) }() // returns when the server stops
 	o.stop = func() {
 		server.GracefulStop()
-		demo.Close(locks)
-		rdb.Close()
+		closeLocks()
 	}
 	return o, nil
 }

@@ -3,9 +3,11 @@ package main
 import (
 	"net/http"
 	"sync/atomic"
+	"time"
 
 	"github.com/gin-gonic/gin"
 	"github.com/latchkit/latchkit/examples/internal/demo/rpc"
+	"github.com/latchkit/latchkit/ginlock"
 	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
 	"go.opentelemetry.io/otel/propagation"
@@ -18,12 +20,18 @@ import (
 const traceHeader = "Trace-Id"
 
 // newShop returns the shop's HTTP server. Its payments go to the replicas of the order service in turn.
-func newShop(tp trace.TracerProvider, replicas ...string) (http.Handler, func(), error) {
+func newShop(redisAddr string, tp trace.TracerProvider, replicas ...string) (http.Handler, func(), error) {
+	locks, closeLocks, err := openLocks(redisAddr, tp)
+	if err != nil {
+		return nil, nil, err
+	}
+
 	var orders []*grpc.ClientConn
 	stop := func() {
 		for _, conn := range orders {
 			conn.Close()
 		}
+		closeLocks()
 	}
 	for _, addr := range replicas {
 		conn, err := grpc.NewClient(addr,
@@ -39,7 +47,8 @@ func newShop(tp trace.TracerProvider, replicas ...string) (http.Handler, func(),
 
 	gin.SetMode(gin.ReleaseMode)
 	router := gin.New()
-	router.Use(nameSpan)
+	user := func(*gin.Context) (string, error) { return "ada", nil } // a real shop authenticates its users
+	router.Use(nameSpan, ginlock.Idempotency(user, time.Minute, ginlock.WithLocker(locks)))
 	var requests atomic.Uint32
 	router.POST("/orders/:order/pay", func(c *gin.Context) {
 		replica := orders[(int(requests.Add(1))-1)%len(orders)]

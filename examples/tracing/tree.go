@@ -48,7 +48,7 @@ func notes(s sdktrace.ReadOnlySpan) string {
 	var notes []string
 	for _, a := range s.Attributes() {
 		switch a.Key {
-		case "latchkit.key", "latchkit.outcome":
+		case "latchkit.name", "latchkit.outcome":
 			notes = append(notes, a.Value.AsString())
 		case "latchkit.waited_gate", "latchkit.waited_backend", "latchkit.waited_holder":
 			if d := time.Duration(a.Value.AsFloat64() * float64(time.Second)); d >= 10*time.Microsecond {

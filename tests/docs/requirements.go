@@ -7,4 +7,7 @@ package docs
 import (
 	_ "github.com/danielgtaylor/huma/v2/adapters/humago"
 	_ "github.com/zeromicro/go-zero/rest"
+	_ "go.opentelemetry.io/contrib/instrumentation/github.com/gin-gonic/gin/otelgin"
+	_ "go.opentelemetry.io/contrib/instrumentation/github.com/labstack/echo/otelecho"
+	_ "go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
 )

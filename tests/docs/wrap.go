@@ -17,6 +17,9 @@ var imports = map[string]string{
 	"gin": "github.com/gin-gonic/gin", "echo": "github.com/labstack/echo/v4", "echo5": "github.com/labstack/echo/v5", "redis": "github.com/redis/go-redis/v9",
 	"grpc": "google.golang.org/grpc", "credentials": "google.golang.org/grpc/credentials", "gobreaker": "github.com/sony/gobreaker/v2",
 	"otel": "go.opentelemetry.io/otel", "sdktrace": "go.opentelemetry.io/otel/sdk/trace",
+	"attribute": "go.opentelemetry.io/otel/attribute", "propagation": "go.opentelemetry.io/otel/propagation", "resource": "go.opentelemetry.io/otel/sdk/resource",
+	"otelgin": instrumentation + "github.com/gin-gonic/gin/otelgin", "otelecho": instrumentation + "github.com/labstack/echo/otelecho",
+	"otelgrpc":      instrumentation + "google.golang.org/grpc/otelgrpc",
 	"otlptracegrpc": "go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc",
 	"core":          module + "/core", "locktest": module + "/core/locktest", "ginlock": module + "/ginlock",
 	"echolock": module + "/echolock", "echo5lock": module + "/echo5lock", "httplock": module + "/httplock", "grpclock": module + "/grpclock",
@@ -32,7 +35,10 @@ var imports = map[string]string{
 	"cron": "github.com/robfig/cron/v3", "miniredis": "github.com/alicebob/miniredis/v2",
 }
 
-const module = "github.com/latchkit/latchkit"
+const (
+	module          = "github.com/latchkit/latchkit"
+	instrumentation = "go.opentelemetry.io/contrib/instrumentation/"
+)
 
 // fragmentPrelude declares what a fragment may use without declaring it.
 const fragmentPrelude = `
@@ -63,6 +69,8 @@ var frameworks = []struct{ name, code string }{
 	{"connectlock", "var mux *http.ServeMux\nvar auth connect.Interceptor\n"},
 	{"chi", "var r chi.Router\nvar pay http.HandlerFunc\n"},
 	{"pathvar", "var config rest.RestConf\nvar pay http.HandlerFunc\n"},
+	{"otelgin", "var r *gin.Engine\n"},
+	{"otelecho", "var e *echo.Echo\n"},
 	{"grpclock", `
 var (
 	order      grpclock.KeyFunc
@@ -73,6 +81,7 @@ var (
 	userID     func(context.Context) string
 )
 `},
+	{"otelgrpc", "var ordersAddress string\nvar tls credentials.TransportCredentials\n"},
 	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar user httplock.KeyFunc\nvar admin, auth middleware\ntype middleware = func(http.Handler) http.Handler\n"},
 }
 

@@ -8,11 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"go.opentelemetry.io/otel"
-	"go.opentelemetry.io/otel/trace/noop"
-
 	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/examples/tracing/otlptest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -92,23 +88,4 @@ func TestDebugPage(t *testing.T) {
 		wantEqual(t, "the key is shown to "+user, strings.Contains(resp.Body.String(), "order:42"), user == "admin")
 	}
 	wantEqual(t, "a POST", send(t.Context(), mux, "/debug/locks", "", "User", "admin").Code, http.StatusMethodNotAllowed)
-}
-
-func TestTracingSetup_FlushesAfterSIGTERM(t *testing.T) {
-	receiver, rdb := otlptest.Start(t), redistest.Start(t).Client()
-	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+receiver.Addr)
-	defer otel.SetTracerProvider(noop.NewTracerProvider())
-
-	serve := func(ctx context.Context, sigterm func()) error {
-		//docs:block docs/observability/README.md otlptracegrpc.New(
-		{
-			//docs:block docs/observability/README.md otellock.New(
-			wantError(t, err, nil)
-			defer locks.Close(t.Context())
-			return core.Do(ctx, locks, "order:42", func(context.Context) error { sigterm(); return nil })
-		}
-	}
-	wantError(t, serve(context.WithCancel(t.Context())), nil)
-	wantEqual(t, "acquire spans", len(receiver.Spans("lock.acquire")), 1)
-	wantEqual(t, "release spans", len(receiver.Spans("lock.release")), 1)
 }

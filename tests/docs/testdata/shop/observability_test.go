@@ -1,0 +1,243 @@
+package shop
+
+import (
+	"context"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"maps"
+	"net"
+	"net/http"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gin-gonic/gin"
+	"github.com/labstack/echo/v4"
+	"github.com/redis/go-redis/v9"
+	"go.opentelemetry.io/otel"
+	metricnoop "go.opentelemetry.io/otel/metric/noop"
+	"go.opentelemetry.io/otel/propagation"
+	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
+	"go.opentelemetry.io/otel/sdk/metric/metricdata"
+	"go.opentelemetry.io/otel/trace/noop"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/echolock"
+	"github.com/latchkit/latchkit/examples/tracing/otlptest"
+	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+)
+
+// runTraced is the main function of a service that follows the guide. Its spans have been sent when it
+// returns. What serve sets up keeps this service's provider, so a second service may run inside it.
+func runTraced(ctx context.Context, rdb *redis.Client, serve func(*core.Locks)) error {
+	defer otel.SetTracerProvider(noop.NewTracerProvider())
+	defer otel.SetTextMapPropagator(propagation.NewCompositeTextMapPropagator())
+
+	//docs:block docs/observability/README.md otlptracegrpc.New(
+	{
+		//docs:block docs/observability/README.md otellock.New(
+		if err != nil {
+			return err
+		}
+		serve(locks)
+		return locks.Close(context.WithoutCancel(ctx))
+	}
+}
+
+func startCollector(t *testing.T) *otlptest.Receiver {
+	receiver := otlptest.Start(t)
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "http://"+receiver.Addr)
+	return receiver
+}
+
+// tracedShops are the guide's HTTP services. Each calls pay under Idempotency.
+var tracedShops = map[string]func(locks *core.Locks, pay func(ctx context.Context, order string) int) http.Handler{
+	"gin": func(locks *core.Locks, pay func(context.Context, string) int) http.Handler {
+		r := gin.New()
+		//docs:block docs/observability/README.md otelgin.Middleware(
+		r.Use(ginlock.Idempotency(userHeader, time.Hour, ginlock.WithLocker(locks)))
+		r.POST("/orders/:order/pay", func(c *gin.Context) { c.String(pay(c.Request.Context(), c.Param("order")), "done") })
+		return r
+	},
+	"echo": func(locks *core.Locks, pay func(context.Context, string) int) http.Handler {
+		e := echo.New()
+		//docs:block docs/observability/README.md otelecho.Middleware(
+		e.Use(echolock.Idempotency(echolock.Header("User"), time.Hour, echolock.WithLocker(locks)))
+		e.POST("/orders/:order/pay", func(c echo.Context) error { return c.String(pay(c.Request().Context(), c.Param("order")), "done") })
+		return e
+	},
+}
+
+// serveTracedOrders starts the guide's gRPC service. stop waits for its calls.
+func serveTracedOrders(t *testing.T, locks *core.Locks) (address string, stop func()) {
+	core.SetDefault(locks)
+	t.Cleanup(func() { core.SetDefault(nil) })
+	order, auth := grpclock.Named("order", grpclock.Field("order.id")), grpcAuth
+	//docs:block docs/observability/README.md otelgrpc.NewServerHandler(
+	return listenGRPC(t, server), server.GracefulStop
+}
+
+// dialTracedOrders returns a function that pays through the guide's client, and returns an HTTP status.
+func dialTracedOrders(t *testing.T, ordersAddress string) func(context.Context, string) int {
+	tls := insecure.NewCredentials()
+	//docs:block docs/observability/README.md otelgrpc.NewClientHandler(
+	wantError(t, err, nil)
+	t.Cleanup(func() { conn.Close() })
+
+	return func(ctx context.Context, order string) int {
+		ctx = metadata.AppendToOutgoingContext(ctx, "user", "ada")
+		if conn.Invoke(ctx, "/shop.Orders/Pay", orderRequest(order), new(wrapperspb.StringValue)) != nil {
+			return http.StatusBadGateway
+		}
+		return http.StatusOK
+	}
+}
+
+// One payment is one trace across both services, which says which lock it was and what happened.
+func TestTracingSetup_OneTraceAcrossServices(t *testing.T) {
+	for framework, newShop := range tracedShops {
+		for _, c := range []struct {
+			title   string
+			prepare func(t *testing.T, ordersRedis *redistest.Server)
+			want    string
+		}{
+			{"paid", func(*testing.T, *redistest.Server) {}, "orders: order acquired"},
+			{"refused", func(t *testing.T, server *redistest.Server) {
+				startPods(t, core.Redis(server.Client()))
+				t.Cleanup(hold(t, "order:42"))
+			}, "orders: order contended"},
+			{"outage", func(_ *testing.T, server *redistest.Server) { server.Kill() },
+				"orders: order error unavailable latchkit: backend unavailable: connection refused"},
+		} {
+			t.Run(framework+"/"+c.title, func(t *testing.T) {
+				receiver, shopRedis, ordersRedis := startCollector(t), redistest.Start(t), redistest.Start(t)
+				ordersClient := ordersRedis.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
+				countWork(0)
+				c.prepare(t, ordersRedis)
+
+				t.Setenv("OTEL_SERVICE_NAME", "orders")
+				wantError(t, runTraced(t.Context(), ordersClient, func(locks *core.Locks) {
+					address, stop := serveTracedOrders(t, locks)
+					defer stop()
+
+					t.Setenv("OTEL_SERVICE_NAME", "")
+					wantError(t, runTraced(t.Context(), shopRedis.Client(), func(locks *core.Locks) {
+						send(t.Context(), newShop(locks, dialTracedOrders(t, address)), "/orders/42/pay", "", "User", "ada", "Idempotency-Key", "k1")
+					}), nil)
+				}), nil)
+
+				traces := map[string]bool{}
+				for _, span := range receiver.Spans("") {
+					traces[hex.EncodeToString(span.TraceId)] = true
+				}
+				wantEqual(t, "traces", len(traces), 1)
+				wantEqual(t, "acquires", describeAcquires(receiver), c.want+"\nshop: idempotency acquired")
+			})
+		}
+	}
+}
+
+// describeAcquires returns a line for each lock.acquire, sorted.
+func describeAcquires(receiver *otlptest.Receiver) string {
+	var lines []string
+	for _, span := range receiver.Spans("lock.acquire") {
+		values := map[string]string{}
+		for _, a := range span.Attributes {
+			values[a.Key] = a.Value.GetStringValue()
+		}
+		lines = append(lines, strings.TrimSpace(fmt.Sprintf("%s: %s %s %s %s",
+			span.Service, values["latchkit.name"], values["latchkit.outcome"], values["error.type"], span.Status.GetMessage())))
+	}
+	slices.Sort(lines)
+	return strings.Join(lines, "\n")
+}
+
+func TestTracingSetup_FlushesAfterSIGTERM(t *testing.T) {
+	receiver := startCollector(t)
+	ctx, sigterm := context.WithCancel(t.Context())
+	defer sigterm()
+	wantError(t, runTraced(ctx, redistest.Start(t).Client(), func(locks *core.Locks) {
+		wantError(t, core.Do(ctx, locks, "order:42", func(context.Context) error { sigterm(); return nil }), nil)
+	}), nil)
+	wantEqual(t, "acquire spans", len(receiver.Spans("lock.acquire")), 1)
+	wantEqual(t, "release spans", len(receiver.Spans("lock.release")), 1)
+}
+
+func TestTracingSetup_KeepsTLS(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	wantError(t, err, nil)
+	defer listener.Close()
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", "https://"+listener.Addr().String())
+	t.Setenv("OTEL_BSP_EXPORT_TIMEOUT", "2000") // this collector never replies
+
+	firstByte := make(chan byte, 1)
+	go func() {
+		defer close(firstByte)
+		if conn, err := listener.Accept(); err == nil {
+			defer conn.Close()
+			var first [1]byte
+			io.ReadFull(conn, first[:])
+			firstByte <- first[0]
+		}
+	}()
+
+	countWork(0)
+	wantError(t, runTraced(t.Context(), redistest.Start(t).Client(), func(locks *core.Locks) {
+		wantError(t, core.Do(t.Context(), locks, "order:42", work), nil)
+	}), nil)
+	listener.Close()
+
+	const tlsHandshake = 0x16
+	wantEqual(t, "the first byte sent to the collector", <-firstByte, tlsHandshake)
+}
+
+func TestTracingSetup_AlertFilterExcludesJobs(t *testing.T) {
+	page, err := os.ReadFile("../../../../docs/observability/README.md")
+	wantError(t, err, nil)
+	filter := regexp.MustCompile(`latchkit_name!~"(.+?)"`).FindSubmatch(page)
+	if filter == nil {
+		t.Fatal("the guide has no filter")
+	}
+	excluded := regexp.MustCompile("^(?:" + string(filter[1]) + ")$") // as Prometheus anchors it
+
+	startCollector(t)
+	reader := sdkmetric.NewManualReader()
+	otel.SetMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)))
+	defer otel.SetMeterProvider(metricnoop.NewMeterProvider())
+
+	ctx := t.Context()
+	countWork(0)
+	wantError(t, runTraced(ctx, redistest.Start(t).Client(), func(locks *core.Locks) {
+		//docs:block docs/observability/README.md core.WithName("report")
+		wantError(t, err, nil)
+		shop := tracedShops["gin"](locks, func(context.Context, string) int { return http.StatusOK })
+		send(ctx, shop, "/orders/42/pay", "", "User", "ada", "Idempotency-Key", "k1")
+	}), nil)
+
+	var collected metricdata.ResourceMetrics
+	wantError(t, reader.Collect(ctx, &collected), nil)
+	isExcluded := map[string]bool{}
+	for _, scope := range collected.ScopeMetrics {
+		for _, m := range scope.Metrics {
+			if m.Name != "latchkit.acquire.duration" && m.Name != "latchkit.hold.ttl_ratio" {
+				continue
+			}
+			for _, point := range m.Data.(metricdata.Histogram[float64]).DataPoints {
+				name, _ := point.Attributes.Value("latchkit.name")
+				isExcluded[name.AsString()] = excluded.MatchString(name.AsString())
+			}
+		}
+	}
+	if want := map[string]bool{"report": true, "idempotency": false}; !maps.Equal(isExcluded, want) {
+		t.Errorf("the filter excludes %v, want %v", isExcluded, want)
+	}
+}
