@@ -108,9 +108,12 @@ servers:
 	$(if $(LATCHKIT_DATABASES),internal/tools/install-databases.sh $(LATCHKIT_DATABASES))
 
 # PKG is matched against the import paths of all modules, so PKG=otellock includes tests/otellock.
+# PKG=adapters stands for ADAPTER_PATTERN.
+ADAPTER_PATTERN := /(http|gin|echo|echo5|fiber|grpc|connect)lock$$
+PKG_PATTERN := $(if $(filter adapters,$(value PKG)),$(ADAPTER_PATTERN),$(value PKG))
 .PHONY: quick
-quick: servers ## Run the library's tests without the race detector; PKG=regexp selects packages, and RUN=regexp tests
-	@packages=$(if $(PKG),$$(go list -e work | grep -E -e '$(value PKG)'),$(LIBRARY_PACKAGES)) || \
+quick: servers ## Run the library's tests without the race detector; PKG=regexp or PKG=adapters selects packages, and RUN=regexp tests
+	@packages=$(if $(PKG),$$(go list -e work | grep -E -e '$(PKG_PATTERN)'),$(LIBRARY_PACKAGES)) || \
 		{ echo 'make quick: no import path matches PKG' >&2; exit 1; }; \
 		go test -count=1 -run '$(value RUN)' $$packages
 

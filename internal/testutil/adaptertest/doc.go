@@ -1,6 +1,6 @@
-// Package adaptertest has the cases that every adapter must pass, over loopback connections. It has no
-// tests of its own: each adapter runs a feature's cases from its suite_test.go, in a test of the
-// feature's name.
+// Package adaptertest has the cases that every adapter must pass, over loopback connections. It does not run
+// them itself: each adapter runs a feature's cases from its suite_test.go, in a test of the feature's
+// name.
 //
 //	-run             files
 //	TestLock         lock.go
