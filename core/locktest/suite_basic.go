@@ -433,7 +433,7 @@ func testKeysLikeInternalNames(f *fixture) {
 		}
 		f.release(lease)
 		if err := <-done; err != nil {
-			f.Errorf("%s: %v", name, err)
+			f.Errorf("%s: the waiter failed to take and release the freed lock: %v", name, err)
 		}
 	}
 }

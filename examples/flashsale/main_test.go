@@ -56,6 +56,6 @@ func TestBar_RedrawsOncePerColumn(t *testing.T) {
 	}
 	full := "\rper SKU    [" + string(bytes.Repeat([]byte("#"), columns)) + "] 80/80"
 	if !bytes.HasSuffix(out.Bytes(), []byte(full)) || bytes.Count(out.Bytes(), []byte("\r")) != columns+1 {
-		t.Errorf("%q", out.String())
+		t.Errorf("the bar printed %q, want one redraw for each column, ending at 80/80", out.String())
 	}
 }

@@ -247,7 +247,7 @@ func start(t *testing.T, service func(context.Context, io.Writer) error) (addr s
 	}
 
 	if _, err := fmt.Fscanf(printed, "Listening on %s\n", &addr); err != nil {
-		t.Fatal(err, stop())
+		t.Fatalf("reading the service's address: %v; it ended with %v", err, stop())
 	}
 	return addr, stop
 }

@@ -79,7 +79,7 @@ func TestRun_GracefulShutdown(t *testing.T) {
 	testwait.Until(t, "the payment to start", func() bool { return rdb.Exists(t.Context(), cooldownKey).Val() == 1 })
 	end()
 	if a := <-paid; a.status != http.StatusOK {
-		t.Errorf("%+v", a)
+		t.Errorf("the payment during the shutdown got %+v, want 200", a)
 	}
 	if err := <-ended; err != nil {
 		t.Error(err)

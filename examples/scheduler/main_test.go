@@ -32,7 +32,7 @@ func checkRun(t *testing.T, addr string) {
 	t.Parallel() // most of it is waiting
 	var out bytes.Buffer
 	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
-		t.Fatalf("%v\n%s", err, out.String())
+		t.Fatalf("the example failed: %v\n%s", err, out.String())
 	}
 	t.Log("\n" + out.String())
 	if made, has := strings.Count(out.String(), " makes the nightly report\n"), strings.Count(out.String(), " has the nightly report\n"); made != 1 || has != 3 {

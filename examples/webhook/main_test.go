@@ -22,7 +22,7 @@ func checkOutput(t *testing.T, addr string) {
 	}
 	if text := out.String(); !strings.HasSuffix(text, "\n15 deliveries, 5 bookings, balance 50\n") ||
 		strings.Count(text, "503") != 1 || strings.Count(text, " 200 ") != 14 || !strings.Contains(text, "forged: 401") {
-		t.Error(text)
+		t.Errorf("want 15 deliveries and 5 bookings, with one 503, 14 times 200, and 401 for the forged one, in:\n%s", text)
 	}
 }
 

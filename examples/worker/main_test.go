@@ -30,7 +30,7 @@ func checkRun(t *testing.T, addr string) {
 	t.Parallel()
 	var out bytes.Buffer
 	if err := demo.Run(t.Context(), &out, addr, run); err != nil {
-		t.Fatalf("%v\n%s", err, out.String())
+		t.Fatalf("the example failed: %v\n%s", err, out.String())
 	}
 	t.Log("\n" + out.String())
 	for line, want := range map[string]int{

@@ -71,7 +71,7 @@ func (a *arena) client(s *redistest.Server) *redis.Client {
 func (a *arena) mustRun(args ...any) {
 	a.Helper()
 	if err := a.admin.Process(a.Context(), redis.NewCmd(a.Context(), args...)); err != nil {
-		a.Fatalf("%v: %v", args, err)
+		a.Fatalf("running %v: %v", args, err)
 	}
 }
 
@@ -238,7 +238,7 @@ func (a *arena) stopWorkers() {
 			<-w.done
 		}
 		if !w.cmd.ProcessState.Success() {
-			a.Errorf("%s: %v\n%s", w.Process, w.cmd.ProcessState, w.stderr.String())
+			a.Errorf("the worker %s ended with %v, want success:\n%s", w.Process, w.cmd.ProcessState, w.stderr.String())
 		}
 	}
 }

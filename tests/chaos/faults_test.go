@@ -18,7 +18,7 @@ func stopClient(a *arena) {
 	w := a.workers[a.rng.IntN(len(a.workers))]
 	for _, s := range []os.Signal{syscall.SIGSTOP, syscall.SIGCONT} {
 		if err := w.cmd.Process.Signal(s); err != nil {
-			a.Fatalf("%s: %v: %v", w.Process, s, err)
+			a.Fatalf("sending the worker %s the signal %v: %v", w.Process, s, err)
 		}
 		if s == syscall.SIGSTOP {
 			a.letFaultLast()

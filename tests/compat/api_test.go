@@ -16,7 +16,7 @@ func TestAPI_OnlyGrows(t *testing.T) {
 
 	forEachRelease(t, compatibleReleases, func(t *testing.T, releaseDir string) {
 		for _, change := range incompatibleChanges(t, releaseDir, repository(t)) {
-			t.Error(change)
+			t.Errorf("incompatible with the release: %s", change)
 		}
 	})
 }

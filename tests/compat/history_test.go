@@ -63,7 +63,7 @@ func requireCommit(t *testing.T, commit string) {
 
 	problem := fmt.Sprintf("commit %.7s is not in the git history; use a full clone, or run git fetch --unshallow", commit)
 	if os.Getenv("LATCHKIT_REQUIRE_HISTORY") != "" {
-		t.Fatalf("%s: %v", problem, err)
+		t.Fatalf("LATCHKIT_REQUIRE_HISTORY is set, but %s: %v", problem, err)
 	}
 	fmt.Fprintf(os.Stderr, "SKIPPED %s: %s\n", t.Name(), problem)
 	t.Skip(problem)

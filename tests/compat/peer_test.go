@@ -73,7 +73,7 @@ func startProgram(t *testing.T, binary string, args ...string) string {
 	t.Cleanup(func() {
 		stdin.Close()
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("%s: %v", binary, err)
+			t.Errorf("%s ended with %v, want success", binary, err)
 		}
 	})
 

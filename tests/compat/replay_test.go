@@ -126,7 +126,7 @@ func testGRPCReplay(t *testing.T, _ deployment, a, b *peer, key string) {
 		var reply wrapperspb.StringValue
 		var header metadata.MD
 		if err := conn.Invoke(t.Context(), "/shop.Shop/Pay", wrapperspb.String(key), &reply, grpc.Header(&header)); err != nil {
-			t.Fatalf("%s: %v", p.name, err)
+			t.Fatalf("calling Pay on %s: %v", p.name, err)
 		}
 		return reply.GetValue(), len(header.Get("idempotency-replayed")) > 0
 	}

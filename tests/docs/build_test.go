@@ -90,7 +90,7 @@ func buildPackage(t *testing.T, pkg string, flags ...string) string {
 		cmd.Dir, cmd.Stderr = root, &stderr
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("%v\n%s", err, &stderr)
+			t.Fatalf("running go %v: %v\n%s", args, err, &stderr)
 		}
 
 		path := strings.TrimSpace(string(out))

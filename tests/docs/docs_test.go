@@ -42,7 +42,7 @@ func TestGoBlocks_Compile(t *testing.T) {
 			}
 			text, err := program(b)
 			if err != nil {
-				t.Errorf("%s:%d: %v", b.page, b.line, err)
+				t.Errorf("%s:%d: making a program of the block: %v", b.page, b.line, err)
 				continue
 			}
 			programs = append(programs, text)
@@ -165,14 +165,14 @@ func TestAlerts_LinkToRunbooks(t *testing.T) {
 func TestHelpers_DetectBrokenInput(t *testing.T) {
 	p := readPage("docs/x.md", "# A & B: `c`…\n[a](y.md#z) `[no](link)`\n```go\nx := 1\n```\n")
 	if !p.slugs["a--b-c"] || len(p.links) != 1 || len(p.blocks) != 1 || p.blocks[0].line != 4 {
-		t.Errorf("%+v", p)
+		t.Errorf("readPage returned %+v, want the anchor a--b-c, one link, and one block at line 4", p)
 	}
 	if file, anchor := p.links[0].resolve(p.name); file != "docs/y.md" || anchor != "z" {
-		t.Error(file, anchor)
+		t.Errorf("the link resolves to %q and %q, want docs/y.md and z", file, anchor)
 	}
 	text, err := program(p.blocks[0])
 	if err != nil || !strings.Contains(text, "_ = x") || !strings.Contains(text, "docs/x.md:4") {
-		t.Error(text, err)
+		t.Errorf("program returned %q, %v; want it to use x and to name docs/x.md:4", text, err)
 	}
 	if _, err := program(block{text: "x := := 1"}); err == nil {
 		t.Error("invalid Go was accepted")
@@ -183,6 +183,6 @@ func TestHelpers_DetectBrokenInput(t *testing.T) {
 	}
 	problems, err := compile([]string{text, "package main\nfunc main() {}"})
 	if err != nil || len(problems) == 0 || !strings.HasPrefix(problems[0].Error(), "docs/x.md:4") {
-		t.Error(problems, err)
+		t.Errorf("compile returned %v, %v; want a problem at docs/x.md:4", problems, err)
 	}
 }

@@ -27,7 +27,7 @@ func TestExamples_ImportNothingInternal(t *testing.T) {
 	for _, pkg := range publicPackages {
 		files, err := filepath.Glob(filepath.Join(root, pkg, "*_test.go"))
 		if err != nil || len(files) == 0 {
-			t.Fatal(pkg, err)
+			t.Fatalf("found no test files in %s: %v", pkg, err)
 		}
 		for _, file := range files {
 			parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, parser.ParseComments)
@@ -68,7 +68,7 @@ func declaredIn(t *testing.T, dir string) (functions []string, examples map[stri
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 	if err != nil || len(files) == 0 {
-		t.Fatal(len(files), err)
+		t.Fatalf("found no Go files in %s: %v", dir, err)
 	}
 	examples = map[string]bool{}
 	for _, file := range files {

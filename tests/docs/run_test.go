@@ -56,7 +56,7 @@ func TestShellCommands_Work(t *testing.T) {
 						t.Fatal(err) // commands inspect this order, and one force-releases it
 					}
 					if err := checkCommand(t, strings.Fields(toTestServers.Replace(command)), "127.0.0.1"+listen, locks); err != nil {
-						t.Errorf("%s:%d: %v", b.page, b.line+i, err)
+						t.Errorf("%s:%d: checking the command: %v", b.page, b.line+i, err)
 					}
 				})
 			}

@@ -33,7 +33,7 @@ func TestShop_Behaves(t *testing.T) {
 	overlay := writeOverlay(t, "testdata/shop", files)
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=3m", "-run", *shopRun, "./testdata/shop")
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+		t.Fatalf("the shop's tests failed: %v\n%s", err, out)
 	}
 }
 

@@ -40,7 +40,7 @@ func runSQL(t *testing.T, b block, table string) {
 	exec := func(statement string) {
 		t.Helper()
 		if _, err := db.ExecContext(t.Context(), statement); err != nil {
-			t.Fatalf("%s:%d: %v", b.page, b.line, err)
+			t.Fatalf("%s:%d: running the statement: %v", b.page, b.line, err)
 		}
 	}
 	if strings.Contains(b.text, "CREATE TABLE") {
@@ -57,7 +57,7 @@ func runSQL(t *testing.T, b block, table string) {
 		if result, err := db.ExecContext(t.Context(), b.text, write.sku, write.fence); err == nil {
 			n, _ = result.RowsAffected()
 		} else if write.fence > 0 { // without a fence it may fail
-			t.Errorf("%s:%d: %v", b.page, b.line, err)
+			t.Errorf("%s:%d: the fenced write failed: %v", b.page, b.line, err)
 		}
 		if n != write.changed {
 			t.Errorf("%s:%d: a write of %s with fence %d changed %d rows", b.page, b.line, write.sku, write.fence, n)

@@ -42,7 +42,7 @@ func TestTLSProgram_WithAndWithoutTLS(t *testing.T) {
 		return string(out), err
 	}
 	if out, err := run("127.0.0.1" + port); err != nil || out != "order 42 is locked\n" {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("the program returned %v, want it to report that order 42 is locked in:\n%s", err, out)
 	}
 	began := time.Now()
 	out, err := run(server.Addr())

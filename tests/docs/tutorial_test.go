@@ -167,7 +167,7 @@ func TestTutorial_PrintsItsOutput(t *testing.T) {
 			shell.Env = append(os.Environ(), "no_proxy=127.0.0.1")
 			out, err := shell.CombinedOutput()
 			if err != nil {
-				t.Fatalf("%v\n%s", err, out)
+				t.Fatalf("the step's commands failed: %v\n%s", err, out)
 			}
 			service.stop(t, os.Interrupt)
 

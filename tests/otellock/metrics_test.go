@@ -291,7 +291,7 @@ func TestBreaker_StateAndTransitions(t *testing.T) {
 	states("half-open")
 	for _, change := range [][2]string{{"closed", "open"}, {"open", "half-open"}} {
 		if n, _ := l.sum("latchkit.breaker.transitions", attrFrom.String(change[0]), attrTo.String(change[1])); n != 1 {
-			t.Errorf("%v: %d", change, n)
+			t.Errorf("the transition %v was counted %d times, want once", change, n)
 		}
 	}
 }
@@ -329,7 +329,7 @@ func TestClockOffset(t *testing.T) {
 	l.ClockOffset("redlock", "a:1", -250*time.Millisecond)
 	data, ok := l.collect()["latchkit.clock.offset"].(metricdata.Gauge[float64])
 	if !ok || len(data.DataPoints) != 1 || data.DataPoints[0].Value != -.25 {
-		t.Errorf("%v", data)
+		t.Errorf("the clock offset is %v, want one point with the latest value, -0.25", data)
 	}
 }
 
