@@ -86,7 +86,11 @@ func (l lockTable) runScenarios(t *testing.T) {
 // testReleasedRow checks that a row is free at once after a release, although its TTL has not ended,
 // and that nothing of the released lease applies to the next.
 func testReleasedRow(t *testing.T, _ deployment, a, b *peer, key string) {
-	first := a.acquire(t, key, "exclusive")
+	for _, p := range []*peer{a, a, b, b} {
+		p.release(t, p.want(t, "ok", "acquire", request{Key: key}))
+	}
+
+	first := a.want(t, "ok", "acquire", request{Key: key})
 	token := a.want(t, "ok", "export", request{Lease: first.Lease}).Value
 	a.release(t, first)
 	b.wantState(t, key, "free")
