@@ -121,8 +121,4 @@ func withKeyRecorder(key *string) httplock.Option {
 	return httplock.WithLocker(adaptertest.RecordingLocker(key))
 }
 
-func withRefusingLocker(err error) httplock.Option {
-	return httplock.WithLocker(adaptertest.RefusingLocker(err))
-}
-
 var ok = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})

@@ -23,7 +23,8 @@ var chainCases = []struct {
 	run  func(*testing.T, chainMount)
 }{
 	{"ErrAbortHandler panics through", everywhere, abortHandlerPanicsThrough},
-	{"only the handler has the lease", everywhere, onlyHandlerHasLease},
+	{"only the handler has the lease", everywhere, onlyHandlerHasLease(do())},
+	{"only the handler has the lease; it replaces its context", everywhere, onlyHandlerHasLease(replaceContext)},
 	{"the outer request and writer are restored", "gin echo4 echo5", outerRequestIsRestored},
 	{"an outer middleware responds to a panic", everywhere, outerRespondsToPanic},
 	{"lease lost; error", withErrors, lossGets503},
@@ -102,6 +103,8 @@ func lockLink(options Options) Link { return Link{Lock: HTTPOptions{Options: opt
 
 func sendText(status int) func(Actions) { return func(a Actions) { a.Text(status) } }
 
+func replaceContext(a Actions) { a.SetContext(context.Background()) }
+
 func returnCancellation(a Actions) { a.Error(fmt.Errorf("query: %w", a.Context().Err())) }
 
 // nextRecovering runs the rest of the chain, and returns the value of its panic.
@@ -137,29 +140,28 @@ func abortHandlerPanicsThrough(t *testing.T, mount chainMount) {
 	release(t, hold(t, locks, "id:1"))
 }
 
-func onlyHandlerHasLease(t *testing.T, mount chainMount) {
-	forEachEnding(t, func(t *testing.T, lock Link, end func(Actions)) {
-		outer := func(a Actions) {
-			nextRecovering(a)
-			if _, found := a.Lease(); found || a.Context().Err() != nil {
-				t.Errorf("after the handler: has a lease %v, context error %v; want neither", found, a.Context().Err())
+func onlyHandlerHasLease(then func(Actions)) func(*testing.T, chainMount) {
+	return func(t *testing.T, mount chainMount) {
+		forEachEnding(t, func(t *testing.T, lock Link, end func(Actions)) {
+			outer := func(a Actions) {
+				nextRecovering(a)
+				if _, found := a.Lease(); found || a.Context().Err() != nil {
+					t.Errorf("after the handler: has a lease %v, context error %v; want neither", found, a.Context().Err())
+				}
 			}
-		}
-		var lease *core.Lease
-		var found bool
-		handler := func(a Actions) {
-			lease, found = a.Lease()
-			a.SetContext(context.Background()) // as a later middleware may
-		}
-		Post(mount([]Link{{Step: outer}, lock, {Step: do(handler, end)}}), "/1", "")
+			var lease *core.Lease
+			var found bool
+			handler := func(a Actions) { lease, found = a.Lease() }
+			Post(mount([]Link{{Step: outer}, lock, {Step: do(handler, then, end)}}), "/1", "")
 
-		if !found {
-			t.Fatal("the handler has no lease")
-		}
-		if cause := context.Cause(lease.Context()); lease.Key() != "id:1" || !errors.Is(cause, core.ErrReleased) {
-			t.Errorf("the lease on %q ended with %v, want id:1 and ErrReleased", lease.Key(), cause)
-		}
-	})
+			if !found {
+				t.Fatal("the handler has no lease")
+			}
+			if cause := context.Cause(lease.Context()); lease.Key() != "id:1" || !errors.Is(cause, core.ErrReleased) {
+				t.Errorf("the lease on %q ended with %v, want id:1 and ErrReleased", lease.Key(), cause)
+			}
+		})
+	}
 }
 
 // A recovery middleware uses the request and the writer after a panic.
@@ -171,8 +173,7 @@ func outerRequestIsRestored(t *testing.T, mount chainMount) {
 			nextRecovering(a)
 			sameRequest, sameWriter = a.Request() == request, a.CurrentWriter() == a.Writer
 		}
-		replaceRequest := func(a Actions) { a.SetContext(context.Background()) }
-		Post(mount([]Link{{Step: outer}, lock, {Step: do(replaceRequest, end)}}), "/1", "")
+		Post(mount([]Link{{Step: outer}, lock, {Step: do(replaceContext, end)}}), "/1", "")
 
 		if !sameRequest || !sameWriter {
 			t.Errorf("after the handler: same request %v, same writer %v; want both", sameRequest, sameWriter)
