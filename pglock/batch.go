@@ -18,19 +18,22 @@ type kind struct {
 
 var (
 	claimKind = &kind{op: "claim", statement: claimSQL, takesResults: true, columns: func(r *reply) []any {
-		return []any{&r.clock, &r.fence, &r.holders, &r.fingerprint, &r.result}
+		return []any{&r.clock, &r.fence, &r.holders, &r.fingerprint, &r.result, ignoreSetting()}
 	}}
 	extendKind = &kind{op: "extend", statement: extendSQL, columns: func(r *reply) []any {
 		return []any{&r.clock, &r.fence, &r.isTaken}
 	}}
 	releaseKind = &kind{op: "release", statement: releaseSQL, takesResults: true, columns: func(r *reply) []any {
-		return []any{&r.clock, &r.fence, &r.isTaken, new(sql.NullString)} // the last is set_config's value
+		return []any{&r.clock, &r.fence, &r.isTaken, ignoreSetting()}
 	}}
 	inspectKind = &kind{op: "inspect", statement: inspectSQL, columns: func(r *reply) []any {
 		return []any{&r.clock, &r.fence, &r.holders, &r.resultSize}
 	}}
 	forceReleaseKind = &kind{op: "force", statement: forceReleaseSQL, columns: func(*reply) []any { return nil }}
 )
+
+// ignoreSetting returns a destination for the value of set_config, which runs only if it is selected.
+func ignoreSetting() *sql.NullString { return new(sql.NullString) }
 
 // arguments is what a statement reads about one call.
 type arguments struct {

@@ -26,6 +26,10 @@ const (
 
 	// callTimeout limits a method of the backend, with all its statements.
 	callTimeout = driver.TripLimit - 100*time.Millisecond
+
+	// An attempt to connect may outlast many calls. For outageMemory they get the outage that the
+	// attempt before it found, or a fallback would take their errors for a recovery.
+	outageMemory = 2 * maxConnectTimeout
 )
 
 // lane is the priority of a call. A worker serves the first lane that it may.
@@ -66,6 +70,9 @@ type queue struct {
 	workers    int
 	connecting int       // the workers that have no connection yet
 	refusedAt  time.Time // when a worker last got no connection, and left the calls to the others
+
+	outage   error // of the latest attempt to connect, or nil if that showed none
+	outageAt time.Time
 }
 
 // do adds c to its lane and returns its reply, or an error by the deadline.
@@ -106,6 +113,8 @@ func (q *queue) giveUp(c *call, isFinal bool) error {
 		return nil
 	case q.isInUseLocked():
 		err = errBusy
+	case isFinal && q.outage != nil && time.Since(q.outageAt) < outageMemory:
+		err = q.outage
 	case isFinal:
 		err = errNoConnection
 	default:

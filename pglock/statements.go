@@ -7,7 +7,8 @@ package pglock
 //   - It returns one row for each call, which begins with the call's number.
 //   - It locks rows in the order of their keys, so that statements cannot deadlock.
 //   - It tests the kind of the calls, so that it does nothing if a pooler runs it in place of another.
-//     That test also makes the planner expect one call, and so use the primary key.
+//     That test also makes the planner expect one call, and so use the primary key unless the table
+//     had only a few hundred rows when it was last analyzed.
 //
 // It keeps these invariants of a row:
 //   - holders maps each owner token, and doneOwner for a completion, to an [entry].
@@ -21,6 +22,8 @@ const (
 	deadlineSQL = `now() + c.micros * interval '1 microsecond'`
 	newEntrySQL = `c.entry || jsonb_build_object('until', ` + deadlineSQL + `)`
 	resultSQL   = `substring($2::bytea FROM c.result_offset + 1 FOR c.result_size)`
+
+	skipCommitWaitSQL = `set_config('synchronous_commit', 'off', true)`
 
 	// No index can serve IS TRUE. While few rows are live, the planner would otherwise prefer the
 	// index on expires to the primary key, and go on reading all live rows when there are many.
@@ -37,7 +40,8 @@ const (
 // returns what occupies it, or only NULLs if another claim has won since the statement began.
 //
 // It reads first, because ON CONFLICT locks the row even if it changes nothing. Every refusal would
-// then be a commit.
+// then be a commit. A claim that loses a race does lock the row, so a statement that grants nothing
+// does not wait for its commit. The losers would otherwise delay the winner's release, one by one.
 const claimSQL = `WITH calls AS (
 	SELECT * FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C", owner text, entry jsonb,
 		micros bigint, fence bigint, fingerprint text, result_offset int, result_size int)
@@ -55,7 +59,8 @@ const claimSQL = `WITH calls AS (
 	WHERE NOT ` + isOccupiedSQL + `
 	RETURNING l.key, l.fence
 )
-SELECT c.n, ` + clockSQL + `, claimed.fence, occupied.holders, occupied.fingerprint, occupied.result
+SELECT c.n, ` + clockSQL + `, claimed.fence, occupied.holders, occupied.fingerprint, occupied.result,
+	(SELECT ` + skipCommitWaitSQL + ` FROM claimed HAVING count(*) = 0)
 FROM calls c LEFT JOIN claimed USING (key) LEFT JOIN occupied USING (n)`
 
 // extendSQL adds the owner's entry or moves its deadline, provided that the owner or the one beside
@@ -112,7 +117,7 @@ const releaseSQL = `WITH calls AS (
 	RETURNING c.n, c.plain, l.fence
 )
 SELECT c.n, ` + clockSQL + `, changed.fence, ` + isTakenSQL + `,
-	(SELECT set_config('synchronous_commit', 'off', true) FROM changed HAVING bool_and(plain))
+	(SELECT ` + skipCommitWaitSQL + ` FROM changed HAVING bool_and(plain))
 FROM calls c LEFT JOIN changed USING (n)`
 
 // inspectSQL returns what occupies each key, or only NULLs.

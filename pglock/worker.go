@@ -39,6 +39,11 @@ func (q *queue) work(ctx context.Context) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.connecting--
+	q.outage = nil
+	if driver.IsOutage(err) {
+		q.outage, q.outageAt = err, time.Now()
+	}
+
 	if err != nil {
 		q.handleConnectErrorLocked(err)
 	} else {

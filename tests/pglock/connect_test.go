@@ -100,6 +100,26 @@ func TestDeadHost_IsAnOutageForAllCalls(t *testing.T) {
 	}
 }
 
+// Most calls end while a dial is still under way. A fallback takes two such errors for a recovery.
+func TestDeadHost_StaysAnOutageDuringALongDial(t *testing.T) {
+	t.Parallel()
+	port := startDeadHost(t)
+	for _, c := range clients {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			backend := pglock.Backend(c.driver, fmt.Sprintf("user=shop sslmode=disable host=127.0.0.1 port=%d connect_timeout=5", port))
+			defer backend.Close()
+
+			awaitOutage(t, backend)
+			for range 3 {
+				if _, err := backend.Acquire(t.Context(), newHold("k")); !driver.IsOutage(err) {
+					t.Errorf("a later call got error %v, want an outage", err)
+				}
+			}
+		})
+	}
+}
+
 func TestConnectTimeout_LimitsOnlyTheDial(t *testing.T) {
 	t.Parallel()
 	sqltest.Require(t, "postgres")

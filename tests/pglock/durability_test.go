@@ -33,7 +33,7 @@ func onOwnDistant(t *testing.T, test func(t *testing.T, db *database, server *sq
 }
 
 // While the synchronous standby is down, a call returns only if it does not wait for its commit.
-func TestCommit_OnlyAPlainReleaseDoesNotWait(t *testing.T) {
+func TestCommit_WhichCallsWait(t *testing.T) {
 	onOwnDistant(t, func(t *testing.T, db *database, server *sqltest.Distant) {
 		backend := db.backend()
 		take := func(key string, ttl time.Duration, join string) driver.Hold {
@@ -71,6 +71,15 @@ func TestCommit_OnlyAPlainReleaseDoesNotWait(t *testing.T) {
 
 		server.Standby.Kill()
 		must(t, release(backend, plain, driver.After{}))
+
+		// A claim that loses a race has locked the row, but has nothing to save.
+		winner := db.with("synchronous_commit=off").begin(
+			`INSERT INTO latchkit_locks VALUES ('raced', '{"a": {"until": "2200-01-01T00:00:00Z"}}', 1, '', NULL, '2200-01-01')`)
+		loser := async(func() (driver.Grant, error) { return claim(backend, newHold("raced")) })
+		db.awaitBlocked(1)
+		must(t, winner.Commit())
+		_, err := loser()
+		wantError(t, err, core.ErrNotAcquired)
 
 		results := map[string]func() (bool, error){}
 		for name, call := range waiting {
@@ -115,7 +124,7 @@ func makeHistory(t *testing.T, db *database, beforeLast func()) (h history) {
 
 	must(t, acquire(t, locks, "passed on").Release(t.Context()))
 	h.successor = acquire(t, other, "passed on")
-	h.released = acquire(t, locks, "released", core.WithTTL(overloadTTL), core.WithoutRenewal())
+	h.released = acquire(t, locks, "released", core.WithTTL(2*shortTTL), core.WithoutRenewal())
 
 	beforeLast()
 	must(t, resumed.Release(t.Context()))

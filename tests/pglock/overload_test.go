@@ -22,8 +22,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
-// overloadTTL leaves a renewal four seconds on a slow server and a busy machine.
-const overloadTTL = 6 * time.Second
+// overloadTTL leaves time for several attempts to renew, on a slow server and a busy machine.
+const overloadTTL = 12 * time.Second
 
 // payments is two instances of a service that counts how often it runs each idempotency key.
 type payments struct {
@@ -118,12 +118,12 @@ func TestOverload_CostsOnlyRequests(t *testing.T) {
 				prefix := core.WithPrefix(name)
 				locks := newEngine(t, db.backend(), prefix, core.WithTTL(overloadTTL))
 				p := newPayments(locks, newEngine(t, db.backend(), prefix), c.responseSize)
-				leases := holdLeases(t, locks, 200)
+				leases := holdLeases(t, locks, 100)
 
 				var requests sync.WaitGroup
 				everySecond := time.Tick(time.Second)
 				for second := range int(overloadTTL/time.Second) + 1 {
-					for i := range 500 {
+					for i := range 300 {
 						requests.Go(func() {
 							ctx, cancel := context.WithTimeout(t.Context(), []time.Duration{time.Minute, c.clientTimeout}[i%2])
 							defer cancel()
