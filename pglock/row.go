@@ -12,7 +12,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// This file has the stored form of keys and holders, which docs/storage-format.md describes.
+// This file has the stored form of keys and holders; see docs/internals/storage-format.md.
 
 const (
 	maxKey        = 512 // an index entry must fit into a third of a page
