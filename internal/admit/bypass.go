@@ -35,7 +35,7 @@ func (g *Guard) Pass(ctx context.Context) *Admission {
 func (a *Admission) IsKeyless() bool { return a.bypass == withoutKey }
 
 // EnableFailOpen makes g admit requests without their locks during an outage.
-func (g *Guard) EnableFailOpen() { g.failedOpen = new(outageCounter) }
+func (g *Guard) EnableFailOpen() { g.failedOpen = new(logThrottle) }
 
 // tryFailOpen admits the request without its lock on key, if the guard allows that after err. It
 // reports whether it did.

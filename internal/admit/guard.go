@@ -39,8 +39,8 @@ type Guard struct {
 	// RefuseDegraded rejects requests whose lock only a fallback could grant.
 	RefuseDegraded bool
 
-	failedOpen *outageCounter // nil without EnableFailOpen
-	keyErrors  outageCounter  // of the user's own key functions
+	failedOpen *logThrottle // nil without EnableFailOpen
+	keyErrors  logThrottle  // of the user's own key functions
 
 	hasWarnedOfFence bool // see WarnIfFencesSubmission; guarded by countersMu
 }

@@ -15,7 +15,7 @@ import (
 // An outage is logged at once with its cause, and then once per interval.
 func TestRefuse_LogsOutageAtBoundedRate(t *testing.T) {
 	log := logtest.Capture(t)
-	outages = outageCounter{}
+	outages = logThrottle{}
 
 	g := &Guard{}
 	down := fmt.Errorf("%w: connection refused", core.ErrUnavailable)
@@ -32,7 +32,7 @@ func TestRefuse_LogsOutageAtBoundedRate(t *testing.T) {
 		!strings.Contains(text, "connection refused") || !strings.Contains(text, "level=WARN") || !strings.Contains(text, "next=") {
 		t.Errorf("want one warning, got\n%s", text)
 	}
-	if n := outages.count(time.Now().Add(outageLogInterval)); n != 300 {
+	if n := outages.count(time.Now().Add(logInterval)); n != 300 {
 		t.Errorf("the next line counts %d requests, want 300", n)
 	}
 }
@@ -40,7 +40,7 @@ func TestRefuse_LogsOutageAtBoundedRate(t *testing.T) {
 // A wrong password fails every request.
 func TestRefuse_LogsDenialAtBoundedRate(t *testing.T) {
 	log := logtest.Capture(t)
-	denials = outageCounter{}
+	denials = logThrottle{}
 
 	for range 100 {
 		new(Guard).Refuse(t.Context(), fmt.Errorf("%w: WRONGPASS", core.ErrDenied))
@@ -48,7 +48,7 @@ func TestRefuse_LogsDenialAtBoundedRate(t *testing.T) {
 	if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "level=ERROR") || !strings.Contains(text, "WRONGPASS") {
 		t.Errorf("want one error, got\n%.500s", text)
 	}
-	if n := denials.count(time.Now().Add(outageLogInterval)); n != 100 {
+	if n := denials.count(time.Now().Add(logInterval)); n != 100 {
 		t.Errorf("the next line counts %d requests, want 100", n)
 	}
 }
@@ -68,7 +68,7 @@ func TestRefuseKey_LogsCustomErrorAtBoundedRate(t *testing.T) {
 	if strings.Count(text, "\n") != 1 || !strings.Contains(text, "level=WARN") || !strings.Contains(text, "no session store") || len(text) > 600 {
 		t.Errorf("want one short warning, got\n%.700s", text)
 	}
-	if n := g.keyErrors.count(time.Now().Add(outageLogInterval)); n != 100 {
+	if n := g.keyErrors.count(time.Now().Add(logInterval)); n != 100 {
 		t.Errorf("the next line counts %d requests, want 100", n)
 	}
 }
