@@ -2,6 +2,7 @@ package shop
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -154,6 +155,27 @@ func TestEnvelope(t *testing.T) {
 		anonymous := send(t.Context(), r, "/42", "amount=5", "Idempotency-Key", "click")
 		wantEqual(t, "an anonymous request is rejected", strings.HasPrefix(anonymous.Body.String(), `{"code":400,`), true)
 		wantEqual(t, "runs", runs.Load(), 2)
+	})
+}
+
+// Both are a 409, but a client retries after busy, and must not after completed.
+func TestEnvelope_TellsCompletedFromBusy(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		r := gin.New()
+		r.POST("/:order", ginlock.ByParam("order", ginlock.WithCooldown(time.Minute), envelope), func(c *gin.Context) {
+			c.JSON(http.StatusOK, gin.H{"code": 0})
+		})
+		code := func() int {
+			var body struct{ Code int }
+			wantError(t, json.NewDecoder(send(t.Context(), r, "/42", "").Body).Decode(&body), nil)
+			return body.Code
+		}
+
+		release := hold(t, "order:42")
+		wantEqual(t, "the code for busy", code(), 409)
+		release()
+		wantEqual(t, "the code for a success", code(), 0)
+		wantEqual(t, "the code for completed", code(), 208)
 	})
 }
 
