@@ -108,15 +108,15 @@ func TestImages_AreUsed(t *testing.T) {
 	}
 }
 
-// The tests, functions and methods that the safety page cites exist.
+// The tests, functions and methods that the page on the guarantees cites exist.
 func TestSafetyPage_CitesExistingTests(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join(root, "docs", "safety.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "internals", "guarantees.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var code strings.Builder
-	for _, folder := range []string{"core", "fallback", "ginlock", "tests/chaos"} {
+	for _, folder := range []string{"core", "fallback", "ginlock", "tests/chaos", "tests/pglock"} {
 		err := filepath.WalkDir(filepath.Join(root, folder), func(file string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(file) != ".go" {
 				return err
