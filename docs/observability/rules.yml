@@ -25,7 +25,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the locks of {{ $labels.latchkit_name }} are held longer than three quarters of their TTL by {{ $labels.instance }}'
-          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#renewals-are-late
+          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#holds-are-long
 
       - alert: LatchkitRenewalSlackLow
         # A renewal in time leaves two thirds of the TTL. More than one in twenty leaves less than half.
@@ -46,7 +46,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the acquires by {{ $labels.instance }} on {{ $labels.latchkit_backend }} fail'
-          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-backend-is-unavailable
 
       - alert: LatchkitRenewalsFail
         # LatchkitLockLost covers the error type "lost".
@@ -55,7 +55,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'Renewals by {{ $labels.instance }} on {{ $labels.latchkit_backend }} fail ({{ $labels.error_type }})'
-          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-backend-is-unavailable
 
       - alert: LatchkitLockLost
         expr: sum by (job, instance, latchkit_backend, latchkit_name, latchkit_reason) (increase(latchkit_lost_total[5m])) > 0
@@ -69,7 +69,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} grants locks without {{ $labels.latchkit_backend }} ({{ $labels.latchkit_reason }}): they exclude callers in that process only'
-          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-fallback-is-active
 
       - alert: LatchkitBreakerOpen
         # Half-open counts as open, because the backend has not recovered yet.
@@ -78,7 +78,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: 'The breaker of {{ $labels.instance }} for {{ $labels.latchkit_backend }} {{ $labels.latchkit_node }} is open'
-          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-fallback-is-active
 
       - alert: LatchkitBreakerFlapping
         # Only from closed, because during one outage the breaker goes from half-open to open every 2 s.
@@ -88,7 +88,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: 'The breaker of {{ $labels.instance }} for {{ $labels.latchkit_backend }} {{ $labels.latchkit_node }} opens repeatedly'
-          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+          runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-fallback-is-active
 
       - alert: LatchkitClockOff
         # This warns early. From 250 ms, each grant costs a second round trip.

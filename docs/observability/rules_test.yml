@@ -54,7 +54,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_name: order}
             exp_annotations:
               summary: '10% of the locks of order are held longer than three quarters of their TTL by a'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#renewals-are-late
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#holds-are-long
 
   - name: slack under half
     interval: 1m
@@ -83,7 +83,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis}
             exp_annotations:
               summary: '100% of the acquires by a on redis fail'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-backend-is-unavailable
       - {alertname: LatchkitAcquiresFail, eval_time: 30m, exp_alerts: []}
 
   - name: renewals fail, and a lock is lost; the first of each counts
@@ -98,7 +98,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, error_type: unavailable}
             exp_annotations:
               summary: 'Renewals by a on redis fail (unavailable)'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-backend-is-unavailable
       - {alertname: LatchkitRenewalsFail, eval_time: 30m, exp_alerts: []}
       - {alertname: LatchkitLockLost, eval_time: 12m, exp_alerts: []}
       - alertname: LatchkitLockLost
@@ -143,7 +143,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_name: report}
             exp_annotations:
               summary: '100% of the locks of report are held longer than three quarters of their TTL by a'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#renewals-are-late
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#holds-are-long
     promql_expr_test:
       - expr: 'count by (latchkit_name) (latchkit:acquire_duration_seconds:p99_5m{latchkit_name!~"report|jobs"} > 1)'
         eval_time: 20m
@@ -162,7 +162,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis}
             exp_annotations:
               summary: '8% of the acquires by a on redis fail'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-backend-is-unavailable
 
   - name: one renewal fails
     interval: 1m
@@ -175,7 +175,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, error_type: unavailable}
             exp_annotations:
               summary: 'Renewals by a on redis fail (unavailable)'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-backend-is-unavailable
 
   - name: fallback active
     interval: 1m
@@ -188,7 +188,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis, latchkit_reason: open}
             exp_annotations:
               summary: 'a grants locks without redis (open): they exclude callers in that process only'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-fallback-is-active
       - {alertname: LatchkitFallbackActive, eval_time: 20m, exp_alerts: []}
 
   - name: breaker open, then half-open, then closed
@@ -203,7 +203,7 @@ tests:
           - exp_labels: {severity: critical, job: shop, instance: a, latchkit_backend: redis, latchkit_node: 'n:1'}
             exp_annotations:
               summary: 'The breaker of a for redis n:1 is open'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-fallback-is-active
       - {alertname: LatchkitBreakerOpen, eval_time: 20m, exp_alerts: []}
 
   - name: breaker flapping
@@ -222,7 +222,7 @@ tests:
           - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_node: 'n:1'}
             exp_annotations:
               summary: 'The breaker of a for redis n:1 opens repeatedly'
-              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#redis-is-unavailable
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#the-fallback-is-active
 
   - name: clock off, behind as well as ahead
     interval: 1m
