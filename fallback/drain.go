@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/errcause"
 )
 
 // checkDrainLocked returns an error while [WithDrain] holds back the node's local grants. Nobody
@@ -22,7 +23,8 @@ func (n *node) checkDrainLocked() error {
 // breakerOpenErrorLocked returns the error of a call that is neither sent nor served locally.
 func (n *node) breakerOpenErrorLocked(why string) error {
 	// The failure is quoted, not wrapped, because it belongs to another call.
-	return fmt.Errorf("%w: the circuit breaker is open and %s (last failure: %v)", driver.ErrUnsent, why, n.lastFailure) //nolint:errorlint // see above
+	err := fmt.Errorf("%w: the circuit breaker is open and %s (last failure: %v)", driver.ErrUnsent, why, n.lastFailure) //nolint:errorlint // see above
+	return errcause.BreakerOpen.Mark(err)
 }
 
 // watchDrainLocked makes the end of a drain call wake, until stop is called.

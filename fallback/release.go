@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/errcause"
 	"github.com/latchkit/latchkit/internal/stack"
 )
 
@@ -22,7 +23,7 @@ const (
 	largeResult = 64 << 10
 )
 
-var errReleaseTimeout = fmt.Errorf("%w: the backend did not confirm the release in time", driver.ErrInconclusive)
+var errReleaseTimeout = errcause.NoReply.Mark(fmt.Errorf("%w: the backend did not confirm the release in time", driver.ErrInconclusive))
 
 // Release implements [driver.Backend]. It returns [driver.ErrLater] for a completion that cannot
 // be stored yet, and the engine repeats the call until it can.

@@ -44,7 +44,8 @@
 // or expired transfer token, a fallback, a caller that gives up and a wait that Close ends are not
 // errors. Error texts are not exported, because they may quote keys. The description has the class
 // of the error and, if it is known, the cause in fixed words: Redis's error code, PostgreSQL's
-// SQLSTATE, a network error, "no reply", "connections busy", "too few replicas", "master failed" or
+// SQLSTATE, a network error, "no reply", "connections busy", "too few replicas", "master failed",
+// "circuit breaker open" or
 // "nodes quarantined".
 //
 // # Names

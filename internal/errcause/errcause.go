@@ -14,6 +14,7 @@ const (
 	BusyConnections Cause = "connections busy"
 	FewReplicas     Cause = "too few replicas"
 	MasterFailed    Cause = "master failed"
+	BreakerOpen     Cause = "circuit breaker open"
 )
 
 // Mark returns an error that has the text of err, matches what err matches, and has the cause c.

@@ -3,10 +3,12 @@ package otellock_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
@@ -69,6 +71,23 @@ func TestCause_RedisPaused(t *testing.T) {
 	defer cancel()
 	locks.Acquire(ctx, "k")
 	l.wantFailure("unavailable", "latchkit: backend unavailable: no reply")
+}
+
+func TestCause_BreakerOpen(t *testing.T) {
+	logtest.Capture(t)
+	server := redistest.Start(t)
+	backend := fallback.Wrap(core.Redis(server.Client()), fallback.WithDrain(time.Hour))
+	server.Kill()
+
+	opener := newFixture(t).locks(backend)
+	testwait.Until(t, "the breaker is open", func() bool {
+		_, err := opener.Acquire(t.Context(), "k")
+		return err != nil && strings.Contains(err.Error(), "the circuit breaker is open")
+	})
+
+	l := newFixture(t)
+	l.locks(backend).Acquire(t.Context(), "k")
+	l.wantFailure("unavailable", "latchkit: backend unavailable: circuit breaker open")
 }
 
 func TestMetrics_OnlyErrorsHaveAType(t *testing.T) {
