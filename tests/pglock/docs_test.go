@@ -6,6 +6,8 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -66,8 +68,10 @@ func (d connectorDriver) Open(string) (driver.Conn, error)               { retur
 // Call it once, because a name can be registered only once.
 func newLocksWithPassword(config pgx.ConnConfig, password func(context.Context) (string, error)) (*core.Locks, error) {
 	connector := stdlib.GetConnector(config, stdlib.OptionBeforeConnect(func(ctx context.Context, c *pgx.ConnConfig) (err error) {
-		c.Password, err = password(ctx)
-		return err
+		if c.Password, err = password(ctx); err != nil {
+			return errors.New("fetch the password: " + err.Error()) // not wrapped, or its failed dial would count as an outage
+		}
+		return nil
 	}))
 	sql.Register("locks", connectorDriver{connector})
 	return core.New(pglock.Backend("locks", config.ConnString()), core.WithPrefix("shop:lock:"))
@@ -126,9 +130,17 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 	must(t, err)
 
 	var current atomic.Value
-	locks, err := newLocksWithPassword(*config, func(context.Context) (string, error) { return current.Load().(string), nil })
+	locks, err := newLocksWithPassword(*config, func(context.Context) (string, error) {
+		if password, ok := current.Load().(string); ok {
+			return password, nil
+		}
+		return "", &net.OpError{Op: "dial", Err: errors.New("the vault is down")}
+	})
 	must(t, err)
 	defer locks.Close(t.Context())
+
+	_, err = locks.Acquire(t.Context(), "k")
+	wantInconclusive(t, err)
 
 	for _, password := range []string{"first", "second"} {
 		current.Store(password)
