@@ -1,6 +1,9 @@
 package core
 
-import "github.com/latchkit/latchkit/core/driver"
+import (
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/internal/memory"
+)
 
 // These aliases let users work with backends without importing package driver.
 type (
@@ -27,3 +30,7 @@ const (
 	Shared    = driver.Shared    // the read side of a read-write lock; see WithShared
 	Limited   = driver.Limited   // a semaphore; see WithLimit
 )
+
+// Local returns a Backend in the memory of this process, for tests and for services with one
+// instance. Each call returns an independent backend. Locks that share one exclude each other.
+func Local() Backend { return memory.New() }

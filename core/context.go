@@ -61,3 +61,14 @@ func (p *keyProbe) Value(key any) any {
 	p.key = key
 	return nil
 }
+
+// FromContext returns the innermost lease whose context is ctx or an ancestor of it. The lease may
+// have ended.
+func FromContext(ctx context.Context) (*Lease, bool) {
+	for s := scopeOf(ctx); s != nil; s = s.outer {
+		if s.lease != nil {
+			return s.lease, true
+		}
+	}
+	return nil, false
+}

@@ -1,0 +1,18 @@
+package core
+
+import "strings"
+
+// JoinKey builds an unambiguous key from parts, so that ("a:b", "c") and ("a", "b:c") are different
+// keys. It joins the parts with ":" and escapes backslashes and colons inside a part with a
+// backslash. Without parts it returns "".
+func JoinKey(parts ...string) string {
+	escaped := make([]string, len(parts))
+	for i, part := range parts {
+		escaped[i] = joinEscape.Replace(part)
+	}
+	return strings.Join(escaped, ":")
+}
+
+// The number of unescaped colons gives the number of parts, so empty parts are preserved. The only
+// collision is between no parts and one empty part, and Acquire rejects that empty key.
+var joinEscape = strings.NewReplacer(`\`, `\\`, `:`, `\:`)
