@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -90,199 +89,76 @@ func TestWait_OutageEndsShortlyBeforeTheWait(t *testing.T) {
 	}
 }
 
-func TestWait_BacksOffInAnOutage(t *testing.T) {
-	for name, c := range map[string]struct {
-		keys, waiters, maxPerSecond int
-		opt                         core.Option
-	}{
-		"one key":   {1, 1, 2, nil},
-		"many keys": {3000, 3000, 3000, nil},
-		"fair":      {1, 1000, 1500, core.WithFair()},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				var attempts atomic.Int32
-				var recovered atomic.Bool
-				locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
-					if recovered.Load() {
-						return nil
-					}
-					attempts.Add(1)
-					return driver.ErrUnsent
-				}}, core.WithWait(time.Minute), core.WithShared(), c.opt)
-
-				var wg sync.WaitGroup
-				for i := range c.waiters {
-					wg.Go(func() { release(t, acquire(t, locks, fmt.Sprint("order:", i%c.keys))) })
-				}
-				time.Sleep(5 * time.Second)
-				attempts.Store(0)
-				time.Sleep(3 * time.Second)
-				if n := int(attempts.Load()) / 3; n > c.maxPerSecond {
-					t.Errorf("%d attempts a second, want at most %d", n, c.maxPerSecond)
-				}
-
-				recovered.Store(true)
-				began := time.Now()
-				wg.Wait()
-				if took := time.Since(began); took > 5*time.Second {
-					t.Errorf("recovery took %v", took)
-				}
-			})
-		})
-	}
-}
-
-// noWakeBackend is a Backend that sends no wake-ups, and says so.
-type noWakeBackend struct{ core.Backend }
-
 func (noWakeBackend) Watch(driver.Key, func(string)) (stop func()) { return func() {} }
 
-func (b noWakeBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	grant, err := b.Backend.Acquire(ctx, h)
-	if busy := (*core.NotAcquiredError)(nil); errors.As(err, &busy) {
-		busy.Silent = true
-	}
-	return grant, err
-}
-
-func TestWait_PollsQuicklyWithoutWakeups(t *testing.T) {
-	for name, opt := range map[string]core.Option{"ordinary": nil, "fair": core.WithFair()} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				backend := core.Local()
-				held := acquire(t, newLocks(t, backend), "k")
-				time.AfterFunc(time.Millisecond, func() { release(t, held) })
-
-				began := time.Now()
-				release(t, acquire(t, newLocks(t, noWakeBackend{backend}), "k", core.WithWait(time.Minute), opt))
-				if took := time.Since(began); took > 150*time.Millisecond {
-					t.Errorf("the waiter slept for %v beside a free key", took)
-				}
-			})
-		})
-	}
-}
-
-// Workers return their permit and ask again at once. They are served round robin.
-func TestLimit_ServesInOrderOfArrival(t *testing.T) {
-	for _, limit := range []int{1, 3} {
-		t.Run(fmt.Sprint("limit ", limit), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				locks := newLocks(t, core.Local(), core.WithLimit(limit), core.WithWait(core.Forever))
-				var mu sync.Mutex
-				var arrived, served []int
-				record := func(order *[]int, worker int) {
-					mu.Lock()
-					defer mu.Unlock()
-					*order = append(*order, worker)
-				}
-
-				var wg sync.WaitGroup
-				for worker := range 8 {
-					wg.Go(func() {
-						for range 20 {
-							record(&arrived, worker)
-							lease := acquire(t, locks, "pool")
-							record(&served, worker)
-							time.Sleep(10 * time.Millisecond)
-							release(t, lease)
-						}
-					})
-					time.Sleep(time.Microsecond)
-				}
-				wg.Wait()
-				if !slices.Equal(arrived, served) {
-					t.Errorf("arrived %v\n served %v", arrived, served)
-				}
-			})
-		})
-	}
-}
-
-func TestFair_ReleaseWakesOneWaiter(t *testing.T) {
+// The backend hangs while a key is in constant use. Nobody holds it then, so it is not busy.
+func TestWait_HangUnderABusyKeyIsUnavailable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var attempts atomic.Int32
-		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
-			if call == "acquire" {
-				attempts.Add(1)
-			}
-			return nil
-		}}, core.WithFair(), core.WithLimit(2), core.WithWait(core.Forever))
-
-		const waiters = 500
-		var wg sync.WaitGroup
-		for range waiters {
-			wg.Go(func() {
-				lease := acquire(t, locks, "pool")
-				time.Sleep(100 * time.Microsecond)
-				release(t, lease)
-			})
-		}
-		wg.Wait()
-		if n := attempts.Load(); n > 6*waiters {
-			t.Errorf("%d attempts for %d permits", n, waiters)
-		}
-	})
-}
-
-// Waiters beyond the backend's share of the queue cost nothing, and keep their order.
-func TestFair_LongQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var attempts atomic.Int32
+		var hangs atomic.Bool
 		locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
-			attempts.Add(1)
+			time.Sleep(time.Millisecond)
+			if hangs.Load() {
+				time.Sleep(driver.TripLimit)
+				return core.ErrUnavailable
+			}
 			return nil
-		}}, core.WithFair(), core.WithWait(time.Minute))
-		holder := acquire(t, locks, "k")
-
-		const waiters = 2500
-		var served []int // guarded by the lock
-		var wg sync.WaitGroup
-		for i := range waiters {
-			wg.Go(func() {
-				lease := acquire(t, locks, "k")
-				served = append(served, i)
-				time.Sleep(time.Microsecond)
-				release(t, lease)
+		}})
+		use := func() error {
+			lease, err := locks.Acquire(t.Context(), "order:42", core.WithWait(time.Second))
+			_ = lease.Release(t.Context())
+			return err
+		}
+		var all sync.WaitGroup
+		for range 10 {
+			all.Go(func() {
+				for !hangs.Load() {
+					_ = use()
+				}
+				if err := use(); !errors.Is(err, core.ErrUnavailable) {
+					t.Errorf("got %v", err)
+				}
 			})
-			synctest.Wait()
 		}
-
-		attempts.Store(0)
 		time.Sleep(time.Second)
-		if n, waiting := attempts.Load(), locks.Waiting()[0].Count; n > 3500 || waiting != waiters {
-			t.Errorf("%d heartbeats in a second for %d waiters", n, waiting)
-		}
-		_, err := locks.Acquire(t.Context(), "k", core.WithWait(time.Millisecond))
-		wantErr(t, err, core.ErrNotAcquired)
-
-		release(t, holder)
-		wg.Wait()
-		if len(served) != waiters || !slices.IsSorted(served) {
-			t.Errorf("%d waiters were served; in order: %v", len(served), slices.IsSorted(served))
-		}
+		hangs.Store(true)
+		all.Wait()
+		hangs.Store(false)
 	})
 }
 
-func TestFingerprint_Mismatch(t *testing.T) {
-	backend := core.Local()
-	locks, remote := newLocks(t, backend), newLocks(t, backend)
-	lease := acquire(t, locks, "k", core.WithFingerprint("apples"))
-	check := func() {
-		t.Helper()
-		for _, engine := range []*core.Locks{locks, remote} {
-			for fingerprint, want := range map[string]bool{"apples": false, "": false, "pears": true} {
-				var busy *core.NotAcquiredError
-				_, err := engine.Acquire(t.Context(), "k", core.WithFingerprint(fingerprint))
-				if !errors.As(err, &busy) || busy.Mismatch != want {
-					t.Errorf("fingerprint %q: got %#v, want Mismatch %v", fingerprint, err, want)
-				}
+func TestAcquire_DeadlineInAHangIsUnavailable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var recovered atomic.Bool
+		locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
+			if recovered.Load() {
+				return nil
+			}
+			time.Sleep(driver.TripLimit)
+			return core.ErrUnavailable
+		}})
+		for _, wait := range []time.Duration{0, time.Minute} {
+			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+			_, err := locks.Acquire(ctx, "order:42", core.WithWait(wait))
+			if cancel(); !errors.Is(err, core.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
+				t.Errorf("wait %v: %v", wait, err)
 			}
 		}
-	}
+		recovered.Store(true)
+	})
+}
 
-	check()
-	must(t, lease.ReleaseAfter(t.Context(), time.Hour))
-	check()
+func TestWait_IgnoresAPastOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int32
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
+			if call == "acquire" && calls.Add(1) == 1 {
+				return core.ErrUnavailable
+			}
+			return nil
+		}})
+		lease := acquire(t, locks, "order:42", core.WithWait(time.Second))
+		defer release(t, lease)
+		_, err := locks.Acquire(context.Background(), "order:42", core.WithWait(10*time.Millisecond))
+		wantErr(t, err, core.ErrNotAcquired)
+	})
 }

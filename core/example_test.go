@@ -215,3 +215,26 @@ func newLocal() *core.Locks {
 	}
 	return locks
 }
+
+func ExampleLocks_Leases() {
+	locks, ctx := newLocal(), context.Background()
+	locks.Acquire(ctx, "order:42", core.WithLabel("checkout"))
+	locks.Acquire(ctx, "catalogue", core.WithShared())
+	for _, held := range locks.Leases() {
+		fmt.Println(held.Key, held.Kind, held.Renewed, held.Age() < time.Minute)
+	}
+	// Output:
+	// order:42 exclusive true true
+	// catalogue shared true true
+}
+
+func ExampleLease_Kind() {
+	ctx := context.Background()
+	locks, _ := core.New(core.Local())
+	defer locks.Close(ctx)
+
+	lease, _ := locks.Acquire(ctx, "catalog", core.WithShared())
+	defer lease.Release(ctx)
+	fmt.Println(lease.Kind())
+	// Output: shared
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -140,21 +141,73 @@ func TestRelease_DeniedIsALossEverywhere(t *testing.T) {
 	}
 }
 
-func TestExtend_LossIsStillNoticed(t *testing.T) {
+// Processes that ask again right after each release take turns.
+func TestRelease_YieldsToOtherProcesses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		backend := core.Local()
-		lease := acquire(t, newLocks(t, backend), "order:42", core.WithTTL(3*time.Second))
-		must(t, lease.Extend(t.Context(), time.Hour))
-		time.Sleep(10 * time.Second)
-		if left := lease.Remaining(); left < 59*time.Minute {
-			t.Fatalf("renewal shortened the lease to %v", left)
+		store := localWithLatency(time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
+		defer cancel()
+		var turns [4]int
+		var wg sync.WaitGroup
+		for i := range turns {
+			locks := newLocks(t, store)
+			wg.Go(func() {
+				for ctx.Err() == nil {
+					lease := acquire(t, locks, "k", core.WithWait(core.Forever))
+					time.Sleep(10 * time.Millisecond)
+					release(t, lease)
+					turns[i]++
+				}
+			})
 		}
+		wg.Wait()
+		if least, most := slices.Min(turns[:]), slices.Max(turns[:]); most > least*10/9 {
+			t.Errorf("the processes held the key %v times", turns)
+		}
+	})
+}
 
-		must(t, newLocks(t, backend).ForceRelease(t.Context(), "order:42"))
-		forced := time.Now()
-		<-lease.Context().Done()
-		if took := time.Since(forced); took > time.Second {
-			t.Errorf("the holder was told after %v, want a third of the TTL", took)
+// enqueueDeadWaiter adds a waiter to the backend's queue that never attempts again.
+func enqueueDeadWaiter(t *testing.T, store core.Backend, h driver.Hold) {
+	t.Helper()
+	h.Owner, h.TTL = driver.NewOwner(), time.Second
+	h.Turn = driver.NewTurn(driver.NewOwner()[:16], h)
+	_, err := store.Acquire(t.Context(), h)
+	wantErr(t, err, core.ErrNotAcquired)
+}
+
+func TestWait_ShorterThanTheYieldStillAttempts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := core.Local()
+		locks := newLocks(t, store)
+		lease := acquire(t, locks, "k")
+		enqueueDeadWaiter(t, store, driver.Hold{Key: driver.Key{Name: "k"}})
+		release(t, lease)
+		release(t, acquire(t, locks, "k", core.WithWait(time.Millisecond)))
+	})
+}
+
+// The backend reports a waiter, but its wake-up names one of this process.
+func TestRelease_DoesNotYieldToALocalWaiter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const ttl = 500 * time.Millisecond // shorter than any poll interval
+		store := core.Local()
+		locks := newLocks(t, store)
+		_, err := store.Acquire(t.Context(), driver.Hold{Key: driver.Key{Name: "k"}, Owner: driver.NewOwner(), TTL: ttl})
+		must(t, err)
+		served := make(chan time.Time, 1)
+		go func() {
+			next := acquire(t, locks, "k", core.WithWait(time.Minute))
+			served <- time.Now()
+			release(t, next)
+		}()
+		time.Sleep(ttl)
+		lease := acquire(t, locks, "k") // before the waiter polls
+		time.Sleep(10 * time.Millisecond)
+		released := time.Now()
+		release(t, lease)
+		if took := (<-served).Sub(released); took != 0 {
+			t.Errorf("after %v", took)
 		}
 	})
 }

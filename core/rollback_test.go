@@ -2,6 +2,8 @@ package core_test
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -48,4 +50,55 @@ func TestAcquire_AbandonedAttemptIsReleasedOnlyIfNeeded(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Other callers keep abandoning their attempts, so rollbacks are always pending.
+func TestAcquire_FailsFastAmongAbandonedWaits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := core.Local()
+		held := acquire(t, newLocks(t, store), "order:42")
+		defer release(t, held)
+		locks := newLocks(t, withLatency(store, 2*time.Millisecond))
+		var others sync.WaitGroup
+		defer others.Wait()
+		ctx, stop := context.WithCancel(context.Background())
+		defer stop()
+		for range 20 {
+			others.Go(func() {
+				for ctx.Err() == nil {
+					short, cancel := context.WithTimeout(ctx, time.Millisecond)
+					_, _ = locks.Acquire(short, "order:42", core.WithWait(core.Forever))
+					cancel()
+				}
+			})
+		}
+		time.Sleep(20 * time.Millisecond)
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, 3*time.Second)
+		defer cancel()
+		_, err := locks.Acquire(limited, "order:42")
+		wantErr(t, err, core.ErrNotAcquired)
+		if took := time.Since(began); took > 500*time.Millisecond {
+			t.Errorf("it took %v", took)
+		}
+	})
+}
+
+// With a slow backend, one caller's abandoned attempt must not make the key look busy to the next.
+func TestAcquire_AbandonedAttemptIsNoHolder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, localWithLatency(50*time.Millisecond))
+		for _, timeout := range []time.Duration{60, 80, 100, 120} {
+			for _, limit := range []time.Duration{40, timeout} {
+				ctx, cancel := context.WithTimeout(t.Context(), limit*time.Millisecond)
+				lease, err := locks.Acquire(ctx, "order:42")
+				if errors.Is(err, core.ErrNotAcquired) {
+					t.Errorf("after %v ms: %v", int(limit), err)
+				}
+				cancel()
+				_ = lease.Release(t.Context())
+			}
+			time.Sleep(time.Second)
+		}
+	})
 }

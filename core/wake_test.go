@@ -1,7 +1,11 @@
 package core_test
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,5 +71,123 @@ func TestWait_PollsLessOftenWithEachRefusal(t *testing.T) {
 
 		release(t, <-waiter)
 		attempts.wantGrowingGaps(t, 10)
+	})
+}
+
+func TestWait_BacksOffInAnOutage(t *testing.T) {
+	for name, c := range map[string]struct {
+		keys, waiters, maxPerSecond int
+		opt                         core.Option
+	}{
+		"one key":   {1, 1, 2, nil},
+		"many keys": {3000, 3000, 3000, nil},
+		"fair":      {1, 1000, 1500, core.WithFair()},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var attempts atomic.Int32
+				var recovered atomic.Bool
+				locks := newLocks(t, hookedBackend{core.Local(), func(string, driver.Hold) error {
+					if recovered.Load() {
+						return nil
+					}
+					attempts.Add(1)
+					return driver.ErrUnsent
+				}}, core.WithWait(time.Minute), core.WithShared(), c.opt)
+
+				var wg sync.WaitGroup
+				for i := range c.waiters {
+					wg.Go(func() { release(t, acquire(t, locks, fmt.Sprint("order:", i%c.keys))) })
+				}
+				time.Sleep(5 * time.Second)
+				attempts.Store(0)
+				time.Sleep(3 * time.Second)
+				if n := int(attempts.Load()) / 3; n > c.maxPerSecond {
+					t.Errorf("%d attempts a second, want at most %d", n, c.maxPerSecond)
+				}
+
+				recovered.Store(true)
+				began := time.Now()
+				wg.Wait()
+				if took := time.Since(began); took > 5*time.Second {
+					t.Errorf("recovery took %v", took)
+				}
+			})
+		})
+	}
+}
+
+// noWakeBackend is a Backend that sends no wake-ups, and says so.
+type noWakeBackend struct{ core.Backend }
+
+func (b noWakeBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, err := b.Backend.Acquire(ctx, h)
+	if busy := (*core.NotAcquiredError)(nil); errors.As(err, &busy) {
+		busy.Silent = true
+	}
+	return grant, err
+}
+
+func TestWait_PollsQuicklyWithoutWakeups(t *testing.T) {
+	for name, opt := range map[string]core.Option{"ordinary": nil, "fair": core.WithFair()} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				backend := core.Local()
+				held := acquire(t, newLocks(t, backend), "k")
+				time.AfterFunc(time.Millisecond, func() { release(t, held) })
+
+				began := time.Now()
+				release(t, acquire(t, newLocks(t, noWakeBackend{backend}), "k", core.WithWait(time.Minute), opt))
+				if took := time.Since(began); took > 150*time.Millisecond {
+					t.Errorf("the waiter slept for %v beside a free key", took)
+				}
+			})
+		})
+	}
+}
+
+// A thousand readers wait for a writer. Afterwards they do not take one round trip each.
+func TestShared_WaitersEnterInFewRoundTrips(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, localWithLatency(time.Millisecond))
+		writer := acquire(t, locks, "order:42")
+		var readers sync.WaitGroup
+		for range 1000 {
+			readers.Go(func() { release(t, acquire(t, locks, "order:42", core.WithShared(), core.WithWait(time.Minute))) })
+		}
+		time.Sleep(100 * time.Millisecond)
+		release(t, writer)
+		began := time.Now()
+		readers.Wait()
+		if took := time.Since(began); took > 50*time.Millisecond {
+			t.Errorf("1,000 readers, with 1 ms of latency, took %v", took)
+		}
+	})
+}
+
+// Permits are returned faster than the backend replies. That must not cause constant retries.
+func TestLimit_MakesFewAttemptsPerPermit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var attempts atomic.Int32
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
+			time.Sleep(2 * time.Millisecond)
+			if call == "acquire" {
+				attempts.Add(1)
+			}
+			return nil
+		}})
+		const callers = 400
+		var wg sync.WaitGroup
+		for i := range callers {
+			wg.Go(func() {
+				lease := acquire(t, locks, "k", core.WithLimit(50), core.WithWait(core.Forever))
+				time.Sleep(time.Duration(50+37*i%100) * time.Millisecond)
+				release(t, lease)
+			})
+		}
+		wg.Wait()
+		if n := attempts.Load(); n > 5*callers {
+			t.Errorf("%d attempts were made for %d permits", n, callers)
+		}
 	})
 }

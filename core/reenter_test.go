@@ -1,0 +1,65 @@
+package core_test
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/locktest"
+)
+
+func TestLoss_EndsReentrantLeases(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		outer := acquire(t, locks, "order:42", core.WithTTL(20*time.Millisecond), core.WithoutRenewal())
+		inner, err := locks.Acquire(outer.Context(), "order:42")
+		must(t, err)
+		<-outer.Context().Done()
+		wantErr(t, inner.Complete(context.Background(), []byte("paid"), time.Minute), core.ErrLost)
+		wantErr(t, outer.Release(context.Background()), core.ErrLost)
+	})
+}
+
+// The first lease is released before two reentrant ones. Renewal lasts while either has time left.
+func TestMaxHold_OfAReentrantLeaseEndsNoOther(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		first := acquire(t, locks, "k")
+		ctx := context.WithoutCancel(first.Context())
+		short, err := locks.Acquire(ctx, "k", core.WithMaxHold(time.Second))
+		must(t, err)
+		long, err := locks.Acquire(ctx, "k", core.WithMaxHold(5*time.Minute))
+		must(t, err)
+		release(t, first)
+		for _, lease := range []*core.Lease{short, long} {
+			<-lease.Context().Done()
+			wantErr(t, context.Cause(lease.Context()), core.ErrMaxHold)
+		}
+		release(t, acquire(t, locks, "k", core.WithWait(time.Minute)))
+	})
+}
+
+// A reentrant lease hangs past its limit. Once the others are released, the key expires.
+func TestMaxHold_LastOverdueLeaseIsNotRenewed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		first := acquire(t, locks, "k")
+		hung, err := locks.Acquire(first.Context(), "k", core.WithMaxHold(time.Second))
+		must(t, err)
+		<-hung.Context().Done()
+		release(t, first)
+		release(t, acquire(t, locks, "k", core.WithWait(time.Minute)))
+	})
+}
+
+func TestReentry_UnderALostLease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := locktest.New(t)
+		outer := acquire(t, locks, "k", core.WithTTL(time.Second), core.WithoutRenewal())
+		<-outer.Context().Done()
+		_, err := locks.Acquire(outer.Context(), "k")
+		wantErr(t, err, core.ErrLost)
+	})
+}
