@@ -40,7 +40,7 @@ func (locks *Locks) Acquire(ctx context.Context, key string, opts ...Option) (*L
 // waiter is one call of Acquire. It alternates between sleeping and making attempts, which are
 // calls of the backend's Acquire.
 //
-// While it is parked, any goroutine that holds Locks.mu may send it one transition. The sender
+// While it sleeps, any goroutine that holds Locks.mu may send it one transition. The sender
 // must not touch the waiter afterwards, because the waiter may return and be reused.
 type waiter struct {
 	locks      *Locks
@@ -55,7 +55,7 @@ type waiter struct {
 
 	key            *keyState // nil until it has entered
 	state          waiterState
-	hasWaited      bool // it has been parked at least once
+	hasWaited      bool // it has slept at least once
 	attempts       int
 	seen           generations // the key's generations when the latest attempt began
 	missedWakeup   bool        // it was woken during the latest attempt
@@ -76,7 +76,7 @@ type waiterState uint8
 
 const (
 	attempting waiterState = iota // it is calling the backend, or is about to
-	parked                        // it sleeps until it receives a transition
+	sleeping                      // it waits for a transition
 )
 
 // transition tells a waiter what to do next.
@@ -194,7 +194,7 @@ func (w *waiter) enter() transition {
 	if errors.Is(ks.lastFailure, ErrUnavailable) {
 		ks.pollWithinLocked(firstPollInOutage)
 	}
-	w.parkLocked(0)
+	w.prepareSleepLocked(0)
 	return transition{step: stepSleep}
 }
 
@@ -228,7 +228,7 @@ func (w *waiter) mayAttemptOnArrivalLocked(blocked bool) bool {
 		// There may be room under this waiter's limit although there is none under the first's.
 		return true
 	default:
-		// Readers and permits can succeed together, so they queue only behind a parked waiter.
+		// Readers and permits can succeed together, so they queue only behind a sleeping waiter.
 		return w.Kind != Exclusive && first.state == attempting
 	}
 }
@@ -236,7 +236,7 @@ func (w *waiter) mayAttemptOnArrivalLocked(blocked bool) bool {
 // startAttemptLocked records that the waiter is about to call the backend.
 func (w *waiter) startAttemptLocked() {
 	ks := w.key
-	ks.queue.unpark(w)
+	ks.queue.markAttempting(w)
 	w.seen, w.missedWakeup = ks.generations, false
 	ks.beginCallLocked()
 
@@ -330,7 +330,7 @@ func (w *waiter) sleep() transition {
 	}
 }
 
-// interruptSleep removes a parked waiter whose context has ended.
+// interruptSleep removes a sleeping waiter whose context has ended.
 func (w *waiter) interruptSleep() transition {
 	w.locks.mu.Lock()
 	defer w.locks.unlock()

@@ -61,7 +61,7 @@ func (locks *Locks) beginClose() {
 	close(locks.closing)
 
 	for _, ks := range locks.keys {
-		ks.rejectParkedLocked(func() error { return ErrClosed })
+		ks.rejectSleepersLocked(func() error { return ErrClosed })
 	}
 	for _, h := range locks.holdsLocked() {
 		for _, lease := range h.leases {

@@ -123,7 +123,7 @@ func (c *completion) try() {
 
 	// The work is done whenever the backend learns of it, so local waiters need not wait for that.
 	if active := ks.activeCompletionLocked(); active != nil {
-		ks.rejectParkedLocked(func() error { return active.refusal() })
+		ks.rejectSleepersLocked(func() error { return active.refusal() })
 	}
 	locks.scheduleRetryLocked(c, c.retryDelay(err), locks.completions, c.until)
 }

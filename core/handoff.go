@@ -11,7 +11,7 @@ const handOffWindow = 3 * time.Millisecond
 func (h *hold) tryHandOffLocked() bool {
 	ks, locks := h.key, h.key.locks
 	next := ks.queue.first()
-	hasSleepingWaiter := next != nil && next.state == parked && !next.isInWaitStartLocked()
+	hasSleepingWaiter := next != nil && next.state == sleeping && !next.isInWaitStartLocked()
 	if !hasSleepingWaiter || locks.state != engineOpen || !h.canPassTo(next) {
 		return false
 	}

@@ -15,7 +15,7 @@ import (
 //   - A keyState is in Locks.keys for as long as it has a hold, a waiter, a completion, a call in
 //     flight, an untried cleanup or a watch, or is yielding.
 //   - holds contains exactly the holds that are neither released nor lost.
-//   - If the first waiter is parked, something will wake it: the end of a local hold, release or
+//   - If the first waiter is sleeping, something will wake it: the end of a local hold, release or
 //     completion, or the poll timer. Wake-ups from the backend only make that sooner.
 //   - Local state can refuse a caller, but only the backend or a hand-off can grant the lock.
 //

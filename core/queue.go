@@ -31,7 +31,7 @@ const (
 // waitQueue holds the local waiters of one key. It is guarded by Locks.mu.
 type waitQueue struct {
 	ordinary list[waiter]
-	index    *queueIndex // nil until a waiter has parked or a fair one has arrived
+	index    *queueIndex // nil until a waiter has slept or a fair one has arrived
 	lastSeq  uint64
 	size     int32
 }
@@ -44,26 +44,25 @@ type queueIndex struct {
 	fairTickets   map[string]*waiter
 }
 
-// waiterGroup consists of the waiters with the same class and limit that have parked at least
-// once.
+// waiterGroup consists of the waiters with the same class and limit that have slept at least once.
 type waiterGroup struct {
-	class  waiterClass
-	limit  int
-	size   int
-	parked minHeap[*waiter] // the members that are parked now, earliest arrival first
+	class    waiterClass
+	limit    int
+	size     int
+	sleepers minHeap[*waiter] // the members that are sleeping now, earliest arrival first
 }
 
 // queueEntry is a waiter's position in a waitQueue.
 type queueEntry struct {
-	node        listNode[waiter]
-	seq         uint64       // the order of arrival
-	group       *waiterGroup // nil until it has parked
-	parkedIndex int32        // in group.parked
-	class       waiterClass
+	node         listNode[waiter]
+	seq          uint64       // the order of arrival
+	group        *waiterGroup // nil until it has slept
+	sleeperIndex int32        // in group.sleepers
+	class        waiterClass
 }
 
 func (w *waiter) before(other *waiter) bool { return w.seq < other.seq }
-func (w *waiter) heapIndex() *int32         { return &w.parkedIndex }
+func (w *waiter) heapIndex() *int32         { return &w.sleeperIndex }
 
 // first returns the first ordinary waiter, or nil.
 func (q *waitQueue) first() *waiter { return q.ordinary.front() }
@@ -107,14 +106,14 @@ func (q *waitQueue) pushBack(w *waiter) {
 	q.listOf(w.class).pushBack(&w.node, w)
 }
 
-// moveToBack treats w, which must not be parked, as if it had just arrived.
+// moveToBack treats w, which must not be sleeping, as if it had just arrived.
 func (q *waitQueue) moveToBack(w *waiter) {
 	q.listOf(w.class).remove(&w.node)
 	q.pushBack(w)
 }
 
 func (q *waitQueue) remove(w *waiter) {
-	q.unpark(w)
+	q.markAttempting(w)
 	q.listOf(w.class).remove(&w.node)
 	q.size--
 
@@ -146,20 +145,20 @@ func (q *waitQueue) groups() []*waiterGroup {
 	return q.index.groups
 }
 
-// park changes w's state to parked.
-func (q *waitQueue) park(w *waiter) {
+// markSleeping changes w's state to sleeping.
+func (q *waitQueue) markSleeping(w *waiter) {
 	if w.group == nil {
 		w.group = q.groupFor(w)
 		w.group.size++
 	}
-	w.group.parked.add(w)
-	w.state = parked
+	w.group.sleepers.add(w)
+	w.state = sleeping
 }
 
-// unpark changes w's state to attempting.
-func (q *waitQueue) unpark(w *waiter) {
-	if w.state == parked {
-		w.group.parked.remove(w)
+// markAttempting changes w's state to attempting.
+func (q *waitQueue) markAttempting(w *waiter) {
+	if w.state == sleeping {
+		w.group.sleepers.remove(w)
 		w.state = attempting
 	}
 }
@@ -177,15 +176,15 @@ func (q *waitQueue) groupFor(w *waiter) *waiterGroup {
 	return g
 }
 
-// oldestParked returns the parked waiter that arrived first among the matching groups, or nil.
-func (q *waitQueue) oldestParked(matches func(*waiterGroup) bool) *waiter {
+// oldestSleeper returns the sleeping waiter that arrived first among the matching groups, or nil.
+func (q *waitQueue) oldestSleeper(matches func(*waiterGroup) bool) *waiter {
 	var oldest *waiter
 	for _, g := range q.groups() {
-		if len(g.parked) == 0 || !matches(g) {
+		if len(g.sleepers) == 0 || !matches(g) {
 			continue
 		}
-		if oldest == nil || g.parked[0].before(oldest) {
-			oldest = g.parked[0]
+		if oldest == nil || g.sleepers[0].before(oldest) {
+			oldest = g.sleepers[0]
 		}
 	}
 	return oldest

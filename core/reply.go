@@ -142,7 +142,8 @@ func (w *waiter) mayRetryPastCleanups() bool {
 	return w.attempts < maxAttemptsPastCleanups && time.Since(w.arrived) < driver.TripLimit
 }
 
-// keepWaitingLocked parks a waiter whose attempt failed with err, unless that reply is out of date.
+// keepWaitingLocked lets a waiter sleep after its attempt failed with err, unless that reply is
+// out of date.
 func (w *waiter) keepWaitingLocked(err error) transition {
 	ks := w.key
 	if w.wait == Forever && errors.Is(err, ErrUnavailable) {
@@ -162,7 +163,7 @@ func (w *waiter) keepWaitingLocked(err error) transition {
 		return transition{step: stepAttempt}
 	}
 
-	w.parkLocked(heartbeatDelay(err, delay))
+	w.prepareSleepLocked(heartbeatDelay(err, delay))
 	ks.watchLocked()
 	if w.Kind == Limited {
 		ks.wakeLargerLimitLocked(w.Limit)

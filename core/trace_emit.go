@@ -187,7 +187,7 @@ func (ks *keyState) localHolderTraceLocked() *holdTrace {
 	}
 }
 
-func (w *waiter) traceParkLocked() {
+func (w *waiter) tracePrepareSleepLocked() {
 	if w.tracer == nil {
 		return
 	}

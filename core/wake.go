@@ -36,12 +36,12 @@ const (
 	wakeFanOut = 2
 )
 
-// parkLocked prepares the waiter to sleep until it is woken or its wait is over. A fair waiter also
-// wakes itself after heartbeat.
-func (w *waiter) parkLocked(heartbeat time.Duration) {
-	w.key.queue.park(w)
+// prepareSleepLocked prepares the waiter to sleep until it is woken or its wait is over. A fair
+// waiter also wakes itself after heartbeat.
+func (w *waiter) prepareSleepLocked(heartbeat time.Duration) {
+	w.key.queue.markSleeping(w)
 	w.hasWaited = true
-	w.traceParkLocked()
+	w.tracePrepareSleepLocked()
 
 	timers := w.locks.schedule
 	if w.class == classFair && heartbeat < w.wait-time.Since(w.arrived) {
@@ -111,11 +111,11 @@ func (w *waiter) evictLocked() {
 	w.wakeup <- transition{step: stepEnter}
 }
 
-// rejectParkedLocked fails all parked waiters, each with its own result of newError. Waiters that
-// are attempting find out when their reply arrives.
-func (ks *keyState) rejectParkedLocked(newError func() error) {
+// rejectSleepersLocked fails all sleeping waiters, each with its own result of newError. Waiters
+// that are attempting find out when their reply arrives.
+func (ks *keyState) rejectSleepersLocked(newError func() error) {
 	for {
-		w := ks.queue.oldestParked(func(*waiterGroup) bool { return true })
+		w := ks.queue.oldestSleeper(func(*waiterGroup) bool { return true })
 		if w == nil {
 			return
 		}
@@ -155,13 +155,13 @@ func (ks *keyState) wakeForResultLocked() {
 	ks.fanOutLocked(classOrdinary, func(*waiter) bool { return true })
 }
 
-// fanOutLocked wakes up to wakeFanOut parked waiters in order, and stops at one that is not ready.
+// fanOutLocked wakes up to wakeFanOut sleeping waiters in order, and stops at one that is not ready.
 func (ks *keyState) fanOutLocked(class waiterClass, ready func(*waiter) bool) {
 	if !ks.beginWakeLocked() {
 		return
 	}
 	for range wakeFanOut {
-		w := ks.queue.oldestParked(func(g *waiterGroup) bool { return g.class == class })
+		w := ks.queue.oldestSleeper(func(g *waiterGroup) bool { return g.class == class })
 		if w == nil || !ready(w) {
 			return
 		}
@@ -178,7 +178,7 @@ func (w *waiter) mayHaveRoomLocked() bool {
 // with a larger limit, which would otherwise be stuck behind a waiter that cannot succeed.
 func (ks *keyState) wakeLargerLimitLocked(limit int) {
 	hasLargerLimit := func(g *waiterGroup) bool { return g.limit > limit && g.class != classBacklog }
-	if w := ks.queue.oldestParked(hasLargerLimit); w != nil {
+	if w := ks.queue.oldestSleeper(hasLargerLimit); w != nil {
 		w.wakeLocked()
 	}
 }
@@ -191,10 +191,10 @@ func (ks *keyState) promoteBacklogLocked() {
 		return
 	}
 
-	wasParked := w.state == parked
+	wasSleeping := w.state == sleeping
 	ks.queue.remove(w)
 	ks.queue.add(w)
-	if wasParked {
+	if wasSleeping {
 		w.sendAttemptLocked()
 	}
 }

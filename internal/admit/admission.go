@@ -194,6 +194,13 @@ func hasOpenBreaker(locker core.Locker) bool {
 // running although it can no longer be waited for. Its outcome is unknown, so none is recorded.
 func (a *Admission) Abandon() { a.isAbandoned = true }
 
+// Results for a key that is kept without a response. They differ after the lease was lost, because
+// [core.Lease.Complete] then keeps the key only for a result that is not nil.
+var (
+	noResult    []byte     // the key is kept only if the lease is still held
+	emptyResult = []byte{} // the key is kept even after a loss, unless another request has it
+)
+
 // Release ends the admission. After a success the first key is kept, for the cooldown or for replay.
 // All other keys are freed.
 //
@@ -209,16 +216,15 @@ func (a *Admission) Release() {
 		defer a.cancel()
 	}
 
-	// Only a result that is not nil is still stored after the lease was lost.
 	switch outcome, isDone := a.markedOutcome(); {
 	case outcome == Failure:
-		a.releaseLeases(nil, 0)
+		a.releaseLeases(noResult, 0)
 	case a.guard.Replay == 0 && isDone && a.guard.Cooldown >= minResultKeep:
-		a.releaseLeases([]byte{}, a.guard.Cooldown)
+		a.releaseLeases(emptyResult, a.guard.Cooldown)
 	case a.guard.Replay == 0:
-		a.releaseLeases(nil, a.guard.Cooldown)
+		a.releaseLeases(noResult, a.guard.Cooldown)
 	case outcome == SuccessWithoutResponse:
-		a.store([]byte{})
+		a.store(emptyResult)
 	default:
 		a.store(a.submission.response)
 	}
