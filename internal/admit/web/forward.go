@@ -8,7 +8,7 @@ import (
 	"github.com/latchkit/latchkit/internal/admit/web/internal/response"
 )
 
-// Adapters import only this package. These are the names that they need from the packages below it.
+// The packages below this one are internal to it. These are the names that adapters need from them.
 
 // Header calls [extract.Header].
 func Header(name string) Value[*http.Request] { return extract.Header(name) }
