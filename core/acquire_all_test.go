@@ -114,7 +114,7 @@ func TestAcquireAll_SharesOneWait(t *testing.T) {
 		_, err := core.AcquireAll(t.Context(), one, []string{"a", "b"}, core.WithWait(300*time.Millisecond))
 		wantErr(t, err, core.ErrNotAcquired)
 		if took := time.Since(began); took != 300*time.Millisecond {
-			t.Errorf("a wait of 300 ms took %v", took)
+			t.Errorf("AcquireAll took %v, want one wait of 300 ms for all keys", took)
 		}
 		_ = held.Release(t.Context())
 		if n := len(one.Leases()); n != 0 {
@@ -140,7 +140,7 @@ func TestAcquireAll_NilLeases(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, held := core.FromContext(m.Context()); held != (needed == "b") || m.Context().Err() != nil {
-			t.Errorf("held %v, %v", held, m.Context().Err())
+			t.Errorf("the context has a lease: %v, and the error %v; want %v and no error", held, m.Context().Err(), needed == "b")
 		}
 		if err := m.Release(t.Context()); err != nil {
 			t.Error(err)

@@ -33,7 +33,7 @@ func TestWait_EndsBeforeTheFirstReply(t *testing.T) {
 					t.Errorf("got %v, want %v", err, want)
 				}
 				if took := time.Since(began); took > 110*time.Millisecond {
-					t.Errorf("a wait of 50 ms took %v", took)
+					t.Errorf("a wait of 50 ms took %v, want at most 110 ms", took)
 				}
 				release(t, <-first)
 			})
@@ -115,7 +115,7 @@ func TestWait_HangUnderABusyKeyIsUnavailable(t *testing.T) {
 					_ = use()
 				}
 				if err := use(); !errors.Is(err, core.ErrUnavailable) {
-					t.Errorf("got %v", err)
+					t.Errorf("Acquire during the hang returned %v, want ErrUnavailable", err)
 				}
 			})
 		}
@@ -140,7 +140,7 @@ func TestAcquire_DeadlineInAHangIsUnavailable(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			_, err := locks.Acquire(ctx, "order:42", core.WithWait(wait))
 			if cancel(); !errors.Is(err, core.ErrUnavailable) || !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("wait %v: %v", wait, err)
+				t.Errorf("Acquire with a wait of %v returned %v, want ErrUnavailable and DeadlineExceeded", wait, err)
 			}
 		}
 		recovered.Store(true)

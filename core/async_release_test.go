@@ -48,7 +48,7 @@ func TestAsyncRelease_ReturnsBeforeTheReply(t *testing.T) {
 
 		lease = acquire(t, locks, "order:42", core.WithAsyncRelease())
 		if took := timeOf(func() { release(t, lease) }); took != 0 {
-			t.Errorf("Release took %v", took)
+			t.Errorf("Release took %v, want it to return at once", took)
 		}
 		wantErr(t, context.Cause(lease.Context()), core.ErrReleased)
 		wantErr(t, lease.Release(t.Context()), core.ErrNotHeld)
@@ -94,7 +94,7 @@ func TestAsyncRelease_ResultIsKnownLocallyAtOnce(t *testing.T) {
 			busy = completedState(t, locks, "order:42")
 		})
 		if string(busy.Result) != "paid" || took != 0 {
-			t.Errorf("got %q after %v", busy.Result, took)
+			t.Errorf("the next caller got the result %q after %v, want paid at once", busy.Result, took)
 		}
 	})
 }
@@ -114,7 +114,7 @@ func TestAsyncRelease_OvertakenByAnotherProcess(t *testing.T) {
 
 		must(t, acquire(t, first, "completed").Complete(t.Context(), []byte("paid"), time.Hour))
 		if busy := completedState(t, second, "completed"); string(busy.Result) != "paid" {
-			t.Errorf("got the result %q", busy.Result)
+			t.Errorf("the other process got the result %q, want paid", busy.Result)
 		}
 	})
 }
@@ -254,7 +254,7 @@ func TestAsyncRelease_LossReachesTheLogAndTheTracer(t *testing.T) {
 			t.Errorf("the Tracer got %q, want %q", got, want)
 		}
 		if strings.Count(log.String(), "\n") != 1 || !strings.Contains(log.String(), "reason=deleted") {
-			t.Errorf("the log is:\n%s", &log)
+			t.Errorf("want one log line with reason=deleted, got:\n%s", &log)
 		}
 	})
 }
@@ -285,7 +285,7 @@ func TestAsyncRelease_FailureIsLoggedAndRetried(t *testing.T) {
 		other := newLocks(t, store)
 		release(t, acquire(t, other, "freed"))
 		if busy := completedState(t, other, "completed"); string(busy.Result) != "paid" {
-			t.Errorf("got the result %q", busy.Result)
+			t.Errorf("the other process got the result %q, want paid", busy.Result)
 		}
 	})
 }

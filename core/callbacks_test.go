@@ -127,7 +127,7 @@ func TestTracer_Blocks(t *testing.T) {
 				handOffAndRenew(t, locks)
 				time.Sleep(time.Minute)
 				if lost := locks.Losses(); len(lost) > 0 {
-					t.Errorf("lost %+v", lost)
+					t.Errorf("Losses returned %+v, want none while the Tracer blocks", lost)
 				}
 			})
 		})

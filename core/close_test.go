@@ -136,7 +136,7 @@ func TestClose_WhileTheBackendHangs(t *testing.T) {
 		began := time.Now()
 		wantErr(t, locks.Close(ctx), context.DeadlineExceeded)
 		if took := time.Since(began); took > 3*time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("Close took %v, want at most 3 s", took)
 		}
 	})
 }

@@ -42,7 +42,7 @@ func isFree(t testing.TB, l core.Locker, key string) bool {
 	if err == nil {
 		release(t, lease)
 	} else if !errors.Is(err, core.ErrNotAcquired) {
-		t.Fatal(err)
+		t.Fatalf("Acquire returned %v, want a lease or ErrNotAcquired", err)
 	}
 	return err == nil
 }
@@ -55,24 +55,24 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 			ctx := contextWithToken(t, export(t, outer))
 			inner, err := callee.Acquire(ctx, "order:42", core.WithWait(10*time.Second))
 			if err != nil {
-				t.Fatalf("%s: %v", name, err)
+				t.Fatalf("%s: the callee's Acquire returned %v, want it to join", name, err)
 			}
 			if inner.Fence() != outer.Fence() || inner.Owner() == outer.Owner() {
-				t.Errorf("%s: fence %d inside %d", name, inner.Fence(), outer.Fence())
+				t.Errorf("%s: the callee has the fence %d, want the caller's %d and an owner token of its own", name, inner.Fence(), outer.Fence())
 			}
 			// A third process joins too, through a lease or through the token alone.
 			for _, tokens := range [][]string{core.ExportOwners(inner.Context(), secret, time.Minute),
 				core.ExportOwners(ctx, secret, time.Minute)} {
 				if len(tokens) != 1 {
-					t.Fatalf("%s: %d tokens", name, len(tokens))
+					t.Fatalf("%s: ExportOwners returned %d tokens, want 1", name, len(tokens))
 				}
 				innermost, err := third.Acquire(contextWithToken(t, tokens[0]), "order:42")
 				if err != nil || innermost.Fence() != outer.Fence() {
-					t.Fatalf("%s: the third: %v", name, err)
+					t.Fatalf("%s: the third process got the fence %d and %v, want the caller's fence %d", name, innermost.Fence(), err, outer.Fence())
 				}
 				info, err := contender.Inspect(t.Context(), "order:42")
 				if err != nil || len(info.Holders) != 3 {
-					t.Errorf("%s: inspect: %+v, %v", name, info, err)
+					t.Errorf("%s: Inspect returned %+v, %v, want 3 holders", name, info, err)
 				}
 				release(t, innermost)
 			}
@@ -91,7 +91,7 @@ func TestExport_JoinsAcrossProcesses(t *testing.T) {
 			go func() {
 				lease, err := callee.Acquire(context.Background(), "order:42", core.WithWait(time.Minute))
 				if err != nil {
-					t.Errorf("%s: waiter: %v", name, err)
+					t.Errorf("%s: the waiter's Acquire returned %v, want a lease", name, err)
 				}
 				waiting <- lease
 			}()
@@ -238,7 +238,7 @@ func TestToken_ForgeriesAreIgnored(t *testing.T) {
 	refused := func(name string, ctx context.Context) {
 		t.Helper()
 		if _, err := callee.Acquire(ctx, "k"); !errors.Is(err, core.ErrNotAcquired) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Acquire returned %v, want ErrNotAcquired", name, err)
 		}
 	}
 	before := core.OwnerTokens()
@@ -271,7 +271,7 @@ func TestToken_ForgeriesAreIgnored(t *testing.T) {
 	refused("for another key", contextWithToken(t, export(t, other)))
 	got := core.OwnerTokens()
 	if got.Expired != before.Expired+1 || got.Foreign != before.Foreign+1 {
-		t.Errorf("counts %+v after %+v", got, before)
+		t.Errorf("OwnerTokens returned %+v after %+v, want one more Expired and one more Foreign", got, before)
 	}
 	for _, bad := range []struct {
 		secret []byte
@@ -376,7 +376,7 @@ func FuzzOwnerToken(f *testing.F) {
 	f.Fuzz(func(t *testing.T, token string) {
 		ctx := core.ContextWithOwner(t.Context(), secret, token)
 		if accepted := ctx != t.Context(); accepted != (token == genuine) {
-			t.Errorf("accepted %v: %q", accepted, token)
+			t.Errorf("ContextWithOwner accepted %q: %v, want only the genuine token accepted", token, accepted)
 		}
 	})
 }

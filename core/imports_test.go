@@ -13,7 +13,7 @@ const module = "github.com/latchkit/latchkit/"
 func TestImportsPointDown(t *testing.T) {
 	stores, err := filepath.Glob("internal/*")
 	if err != nil || len(stores) == 0 {
-		t.Fatal(stores, err)
+		t.Fatalf("the directories under internal are %q, %v, want at least one", stores, err)
 	}
 	allowed := map[string][]string{
 		".":      {module + "core/driver", module + "core/internal/", module + "internal/errcause", module + "internal/jsonvalue", module + "internal/keptkey", module + "internal/plain", module + "internal/usercode", module + "internal/stack", "github.com/redis/go-redis/v9"},
@@ -44,7 +44,7 @@ func TestImportsPointDown(t *testing.T) {
 					continue imports
 				}
 			}
-			t.Errorf("%s imports %s", dir, path)
+			t.Errorf("%s imports %s, which is not on its list of allowed imports", dir, path)
 		}
 	}
 }

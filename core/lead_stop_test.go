@@ -133,7 +133,7 @@ func TestLead_FaultyLogger(t *testing.T) {
 					return nil
 				})
 				if took := time.Since(began); err != nil || runs != 2 || took > 15*time.Second {
-					t.Errorf("%d runs in %v, and %v", runs, took, err)
+					t.Errorf("Lead made %d runs in %v and returned %v, want 2 runs within 15 s and no error", runs, took, err)
 				}
 			})
 		})

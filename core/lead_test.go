@@ -94,7 +94,7 @@ func TestLead_RunsAgainAfterALoss(t *testing.T) {
 			return nil // which does not count the first time
 		})
 		if err != nil || runs != 2 {
-			t.Errorf("%d runs, %v", runs, err)
+			t.Errorf("Lead made %d runs and returned %v, want 2 runs and no error", runs, err)
 		}
 	})
 }
@@ -111,7 +111,7 @@ func TestLead_RunsAgainAfterALossFoundAtRelease(t *testing.T) {
 			return nil
 		})
 		if took := time.Since(began); err != nil || runs != 2 || took > time.Second {
-			t.Errorf("%d runs in %v, and %v", runs, took, err)
+			t.Errorf("Lead made %d runs in %v and returned %v, want 2 runs within 1 s and no error", runs, took, err)
 		}
 	})
 }

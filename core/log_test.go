@@ -25,10 +25,10 @@ func TestRelease_ReportsALoss(t *testing.T) {
 	}
 	wantErr(t, lease.Release(t.Context()), core.ErrLost)
 	if lost := locks.Losses(); len(lost) != 1 || lost[0].Key != "order:42" || lost[0].Reason != "deleted" {
-		t.Errorf("the losses are %+v", lost)
+		t.Errorf("Losses returned %+v, want only order:42, deleted", lost)
 	}
 	if events := tracer.take(); !slices.Contains(events, "end order:42 true deleted mark of order:42") {
-		t.Errorf("the Tracer got %q", events)
+		t.Errorf("the Tracer got %q, want the end of order:42 with the reason deleted", events)
 	}
 }
 
@@ -50,7 +50,7 @@ func TestLog_Losses(t *testing.T) {
 		}
 		for _, want := range []string{"level=WARN", "key=order:1000 ", "reason=forced", "next=", "request=" + tracetest.TraceID} {
 			if !strings.Contains(log.String(), want) {
-				t.Errorf("no %s in %s", want, &log)
+				t.Errorf("the log does not contain %q:\n%s", want, &log)
 			}
 		}
 

@@ -25,7 +25,7 @@ func TestOnce_ReturnsTheSameValueToAll(t *testing.T) {
 			return report{Rows: runs, Scratch: runs}, nil
 		})
 		if err != nil || got != (report{Rows: 1}) {
-			t.Errorf("got %+v, %v", got, err)
+			t.Errorf("Once returned %+v, %v, want a report of 1 row", got, err)
 		}
 	}
 }
@@ -42,7 +42,7 @@ func TestOnce_RunsAgainAfterFailure(t *testing.T) {
 	_, err := core.Once(t.Context(), locks, "k", time.Hour, make)
 	wantErr(t, err, boom)
 	if got, err := core.Once(t.Context(), locks, "k", time.Hour, make); got != 2 || err != nil {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("Once after a failure returned %v, %v, want 2 from a second run", got, err)
 	}
 }
 
@@ -57,7 +57,7 @@ func TestOnce_ValueCannotBeStored(t *testing.T) {
 	} {
 		got, err := core.Once(t.Context(), locks, name, time.Hour, func(context.Context) (any, error) { return value, nil })
 		if !errors.Is(err, core.ErrResultDropped) || got == nil {
-			t.Errorf("%s: got %T, %v", name, got, err)
+			t.Errorf("%s: Once returned %T, %v, want the value and ErrResultDropped", name, got, err)
 		}
 		_, err = core.Once(t.Context(), locks, name, time.Hour, func(context.Context) (any, error) {
 			t.Errorf("%s: it ran twice", name)
@@ -103,7 +103,7 @@ func TestOnce_MapKeys(t *testing.T) {
 	want := tables{map[int64]string{-42: "paid"}, map[time.Time]string{time.Unix(0, 0).UTC(): "paid"}, nil}
 	got, err := core.Once(t.Context(), newLocks(t, core.Local()), "k", time.Hour, func(context.Context) (tables, error) { return want, nil })
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("Once returned %v, %v, want %v", got, err, want)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestOnce_TypeWithOwnMarshaler(t *testing.T) {
 		return &total{big.NewFloat(1.5)}, nil
 	})
 	if err != nil || value.Sum.String() != "1.5" {
-		t.Errorf("%v, %v", value, err)
+		t.Errorf("Once returned %v, %v, want the sum 1.5", value, err)
 	}
 }
 
@@ -154,11 +154,11 @@ func TestOnce_PointerMarshaler(t *testing.T) {
 	for range 2 {
 		got, err := core.Once(t.Context(), locks, "k", time.Minute, func(context.Context) (invoice, error) { return invoice{*big.NewInt(5)}, nil })
 		if err != nil || got.Cents.Int64() != 5 {
-			t.Errorf("%v, %v", &got.Cents, err)
+			t.Errorf("Once returned %v cents and %v, want 5 cents", &got.Cents, err)
 		}
 		bare, err := core.Once(t.Context(), locks, "bare", time.Minute, func(context.Context) (big.Int, error) { return *big.NewInt(5), nil })
 		if err != nil || bare.Int64() != 5 {
-			t.Errorf("%v, %v", &bare, err)
+			t.Errorf("Once of a bare big.Int returned %v, %v, want 5", &bare, err)
 		}
 	}
 }

@@ -44,7 +44,7 @@ func TestFingerprint_MismatchSkipsTheQueue(t *testing.T) {
 		_, err := locks.Acquire(t.Context(), "submission:8e03", core.WithFingerprint("four apples"))
 		wantErr(t, err, core.ErrNotAcquired)
 		if took := time.Since(began); took > 0 {
-			t.Errorf("it took %v", took)
+			t.Errorf("the mismatch was refused after %v, want at once", took)
 		}
 		must(t, lease.Complete(t.Context(), []byte("thanks"), time.Hour))
 	})
@@ -86,7 +86,7 @@ func TestFingerprint_MismatchGetsNoResult(t *testing.T) {
 			var busy *core.NotAcquiredError
 			_, err := locks.Acquire(t.Context(), "submission:8e03", core.WithFingerprint("four apples"))
 			if !errors.As(err, &busy) || !busy.Completed || busy.Result != nil {
-				t.Errorf("%v, with the result %q", err, busy.Result)
+				t.Errorf("Acquire returned %v with the result %q, want a completed key without a result", err, busy.Result)
 			}
 		}
 	})

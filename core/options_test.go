@@ -30,7 +30,7 @@ func TestOptions_OutOfRange(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
-				t.Errorf("%s was sent", call)
+				t.Errorf("the backend got the call %s, want none for an invalid option", call)
 				return nil
 			}})
 			_, err := locks.Acquire(t.Context(), "k", c.option)
@@ -58,7 +58,7 @@ func TestLease_DurationsOutOfRange(t *testing.T) {
 		wantErr(t, err, core.ErrInvalidOption)
 	}
 	if !lease.Deadline().Equal(deadline) {
-		t.Errorf("the deadline is %v, was %v", lease.Deadline(), deadline)
+		t.Errorf("the deadline is %v, want it unchanged at %v", lease.Deadline(), deadline)
 	}
 	release(t, lease)
 }

@@ -81,7 +81,7 @@ func TestOutage_SilenceIsNotBusy(t *testing.T) {
 			callers.Go(func() {
 				_, err := locks.Acquire(context.Background(), "order:42", core.WithWait(time.Second))
 				if !errors.Is(err, core.ErrUnavailable) || errors.Is(err, core.ErrNotAcquired) {
-					t.Errorf("after a wait: %v", err)
+					t.Errorf("Acquire with a wait returned %v, want ErrUnavailable and not ErrNotAcquired", err)
 				}
 			})
 		}

@@ -42,14 +42,14 @@ func TestInterop_MutualExclusionWithPlainLocks(t *testing.T) {
 	theirs := &plainLock{rdb, rdb, "k", "H8c0Q2kU3tZ9="}
 
 	if got, err := theirs.try(ctx, 10*time.Minute); !got || err != nil {
-		t.Fatal(got, err)
+		t.Fatalf("the plain lock's attempt on a free key returned %v, %v, want true", got, err)
 	}
 	var busy *core.NotAcquiredError
 	if _, err := locks.Acquire(ctx, "k"); !errors.As(err, &busy) || busy.RetryAfter <= 9*time.Minute || busy.RetryAfter > 10*time.Minute {
 		t.Fatalf("got %v, want a refusal for 10 min", err)
 	}
 	if info, err := locks.Inspect(ctx, "k"); err != nil || !info.Held || !info.Foreign {
-		t.Errorf("%+v, %v", info, err)
+		t.Errorf("Inspect returned %+v, %v, want a key that a foreign lock holds", info, err)
 	}
 
 	// Their release sends no wake-up, and is noticed by polling.
@@ -58,7 +58,7 @@ func TestInterop_MutualExclusionWithPlainLocks(t *testing.T) {
 		if lease != nil {
 			release(t, lease)
 			if got, err := theirs.try(ctx, 10*time.Minute); !got || err != nil {
-				t.Fatal(got, err)
+				t.Fatalf("the plain lock's attempt after our release returned %v, %v, want true", got, err)
 			}
 		}
 		got := make(chan *core.Lease, 1)
@@ -74,7 +74,7 @@ func TestInterop_MutualExclusionWithPlainLocks(t *testing.T) {
 			t.Errorf("%s: got %#v, want a refusal that makes waiters poll often", kind, err)
 		}
 		if freed, err := theirs.release(ctx); !freed || err != nil {
-			t.Fatal(freed, err)
+			t.Fatalf("the plain lock's release returned %v, %v, want true", freed, err)
 		}
 		lease = <-got
 	}
@@ -91,14 +91,14 @@ func TestInterop_MutualExclusionWithPlainLocks(t *testing.T) {
 
 	// They crash. Their lock expires, which polling notices too.
 	if got, err := theirs.try(ctx, 300*time.Millisecond); !got || err != nil {
-		t.Fatal(got, err)
+		t.Fatalf("the plain lock's attempt after our release returned %v, %v, want true", got, err)
 	}
 	lease = acquire(t, locks, "k", core.WithWait(time.Minute))
 
 	// Our lease expires and they take over. Our late release must not free their lock.
 	must(t, rdb.Del(ctx, "k").Err())
 	if got, err := theirs.try(ctx, time.Minute); !got || err != nil {
-		t.Fatal(got, err)
+		t.Fatalf("the plain lock's attempt after our lease expired returned %v, %v, want true", got, err)
 	}
 	wantErr(t, lease.Release(ctx), core.ErrLost)
 	if freed, err := theirs.release(ctx); !freed || err != nil {

@@ -91,7 +91,7 @@ func TestChildCounts(t *testing.T) {
 				err := core.Do(t.Context(), locks, "count", func(ctx context.Context) error {
 					lease, _ := core.FromContext(ctx)
 					if last := lastFence.Swap(lease.Fence()); lease.Fence() <= last {
-						t.Errorf("fence %d after %d", lease.Fence(), last)
+						t.Errorf("the fence is %d, want more than the previous %d", lease.Fence(), last)
 					}
 					n := readCount(t, file)
 					counted.Add(1)

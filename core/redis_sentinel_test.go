@@ -42,7 +42,7 @@ func TestSentinel_FailoverLosesLock(t *testing.T) {
 			var err error
 			next, err = other.Acquire(ctx, "k", core.WithTTL(20*time.Second))
 			if err != nil && !errors.Is(err, core.ErrUnavailable) {
-				t.Fatalf("got %v from the new master", err)
+				t.Fatalf("Acquire on the new master returned %v, want a lease or ErrUnavailable", err)
 			}
 			return err == nil
 		})
@@ -197,7 +197,7 @@ func TestSentinel_ClusterClient(t *testing.T) {
 			t.Fatalf("a second holder: %v", err)
 		}
 		if lease.Fence() <= last {
-			t.Errorf("fence %d after %d", lease.Fence(), last)
+			t.Errorf("the fence is %d, want more than the previous %d", lease.Fence(), last)
 		}
 		last = lease.Fence()
 		release(t, lease)
@@ -210,7 +210,7 @@ func TestSentinel_ClusterClient(t *testing.T) {
 			return false
 		}
 		if lease.Fence() <= last {
-			t.Errorf("fence %d after %d", lease.Fence(), last)
+			t.Errorf("the fence is %d, want more than the previous %d", lease.Fence(), last)
 		}
 		return lease.Release(ctx) == nil
 	})

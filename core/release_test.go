@@ -78,7 +78,7 @@ func TestOnce_NestedThenFails(t *testing.T) {
 	wantErr(t, err, declined)
 
 	if got, err := once(t.Context(), func(context.Context) (string, error) { return "paid", nil }); got != "paid" || err != nil {
-		t.Errorf("the retry got %q, %v", got, err)
+		t.Errorf("the retry got %q, %v, want paid", got, err)
 	}
 }
 
@@ -134,10 +134,10 @@ func TestRelease_DeniedIsALossEverywhere(t *testing.T) {
 
 	wantErr(t, acquire(t, locks, "k").Release(t.Context()), core.ErrDenied)
 	if events := tracer.take(); !slices.Contains(events, "end k true denied mark of k") {
-		t.Errorf("the Tracer got %q", events)
+		t.Errorf("the Tracer got %q, want the end of k with the reason denied", events)
 	}
 	if lost := locks.Losses(); len(lost) != 1 || lost[0].Reason != "denied" || !strings.Contains(log.String(), "reason=denied") {
-		t.Errorf("losses %+v, log:\n%s", lost, &log)
+		t.Errorf("want one loss with the reason denied in Losses and in the log, got %+v and:\n%s", lost, &log)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestRelease_DoesNotYieldToALocalWaiter(t *testing.T) {
 		released := time.Now()
 		release(t, lease)
 		if took := (<-served).Sub(released); took != 0 {
-			t.Errorf("after %v", took)
+			t.Errorf("the local waiter got the key %v after the release, want at once", took)
 		}
 	})
 }

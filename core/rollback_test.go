@@ -79,7 +79,7 @@ func TestAcquire_FailsFastAmongAbandonedWaits(t *testing.T) {
 		_, err := locks.Acquire(limited, "order:42")
 		wantErr(t, err, core.ErrNotAcquired)
 		if took := time.Since(began); took > 500*time.Millisecond {
-			t.Errorf("it took %v", took)
+			t.Errorf("the refusal took %v, want at most 500 ms", took)
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestAcquire_AbandonedAttemptIsNoHolder(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), limit*time.Millisecond)
 				lease, err := locks.Acquire(ctx, "order:42")
 				if errors.Is(err, core.ErrNotAcquired) {
-					t.Errorf("after %v ms: %v", int(limit), err)
+					t.Errorf("Acquire with a timeout of %v ms returned %v, want anything but ErrNotAcquired", int(limit), err)
 				}
 				cancel()
 				_ = lease.Release(t.Context())

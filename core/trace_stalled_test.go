@@ -54,7 +54,7 @@ func TestWait_ExpiresWhileTracerBlocks(t *testing.T) {
 					time.Sleep(80 * time.Millisecond)
 					release(t, acquire(t, locks, "other", core.WithTracer(blockingTracer{})))
 					if err := <-ended; err != nil && !errors.Is(err, core.ErrNotAcquired) {
-						t.Error(err)
+						t.Errorf("the waiter got %v, want a lease or ErrNotAcquired", err)
 					}
 
 					held := acquire(t, locks, "next", core.WithWait(time.Second))
@@ -62,12 +62,12 @@ func TestWait_ExpiresWhileTracerBlocks(t *testing.T) {
 					release(t, acquire(t, locks, "next", core.WithWait(time.Second)))
 				}
 				if waiting := locks.Waiting(); len(waiting) > 0 {
-					t.Errorf("%+v wait", waiting)
+					t.Errorf("Waiting returned %+v, want no waiters", waiting)
 				}
 				began := time.Now()
 				_ = locks.Close(context.Background())
 				if took := time.Since(began); took > time.Second {
-					t.Errorf("Close took %v", took)
+					t.Errorf("Close took %v, want at most 1 s", took)
 				}
 			})
 		})

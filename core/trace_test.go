@@ -119,7 +119,7 @@ func TestTracer_EventOrder(t *testing.T) {
 		locks.Acquire(t.Context(), "k", core.WithWait(100*time.Millisecond))
 		check("wait spent", "acquire k", "timeout k")
 		if tracer.last.InGate != 100*time.Millisecond || tracer.last.Waited != 100*time.Millisecond || tracer.last.Attempts != 0 {
-			t.Errorf("the wait was %+v", tracer.last)
+			t.Errorf("AcquireEnd is %+v, want InGate and Waited of 100 ms and no attempts", tracer.last)
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		time.AfterFunc(50*time.Millisecond, cancel)

@@ -85,7 +85,7 @@ func TestTransfer_LostPackets(t *testing.T) {
 				if err == nil {
 					winners <- lease
 				} else if !errors.Is(err, core.ErrLost) && !errors.Is(err, core.ErrUnavailable) {
-					t.Error(err)
+					t.Errorf("Resume returned %v, want a lease, ErrLost or ErrUnavailable", err)
 				}
 			}
 			loss := &packetLoss{key: key, isReply: isReply, meanwhile: func() {

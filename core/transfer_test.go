@@ -117,17 +117,17 @@ func transferRequestToWorker(t *testing.T, web, worker *core.Locks) {
 	must(t, err)
 	if len(info.Holders) != 1 || !info.Holders[0].Transferred || info.Holders[0].Label != "web-1" ||
 		info.Holders[0].Remaining <= core.DefaultTTL {
-		t.Errorf("the parked hold is %+v", info)
+		t.Errorf("Inspect returned %+v, want one transferred holder, web-1, with more than the default TTL left", info)
 	}
 
 	resumed := resume(t, worker, token, core.WithTTL(10*time.Second), core.WithShared(), core.WithFingerprint("other"))
 	if resumed.Key() != key || resumed.Kind() != core.Exclusive || resumed.Fence() != lease.Fence()+1 ||
 		resumed.Remaining() > 10*time.Second {
-		t.Errorf("resumed %+v after the fence %d", worker.Leases(), lease.Fence())
+		t.Errorf("the worker holds %+v, want %q exclusively, for at most 10 s, with the fence %d", worker.Leases(), key, lease.Fence()+1)
 	}
 	var busy *core.NotAcquiredError
 	if _, err := worker.Acquire(t.Context(), key); !errors.As(err, &busy) || busy.Fingerprint != "pay" {
-		t.Errorf("the refusal is %v, %+v", err, busy)
+		t.Errorf("Acquire returned %v, %+v, want a refusal with the fingerprint pay", err, busy)
 	}
 
 	// Resume is not reentrant.
@@ -139,7 +139,7 @@ func transferRequestToWorker(t *testing.T, web, worker *core.Locks) {
 	wantResumeErr(t, worker, token, core.ErrLost)
 	next := acquire(t, worker, key)
 	if next.Fence() <= resumed.Fence() {
-		t.Errorf("fence %d after %d", next.Fence(), resumed.Fence())
+		t.Errorf("the next holder's fence is %d, want more than the worker's %d", next.Fence(), resumed.Fence())
 	}
 	release(t, next)
 }
@@ -155,7 +155,7 @@ func transferConcurrentResumes(t *testing.T, web, worker *core.Locks) {
 				if err == nil {
 					winners <- lease
 				} else if !errors.Is(err, core.ErrLost) {
-					t.Error(err)
+					t.Errorf("Resume returned %v, want a lease or ErrLost", err)
 				}
 			})
 		}
@@ -169,7 +169,7 @@ func transferConcurrentResumes(t *testing.T, web, worker *core.Locks) {
 		release(t, <-winners)
 	}
 	if losses := append(web.Losses(), worker.Losses()...); len(losses) > 0 {
-		t.Errorf("lost leases: %+v", losses)
+		t.Errorf("Losses returned %+v, want none", losses)
 	}
 }
 
@@ -184,7 +184,7 @@ func transferChainAndComplete(t *testing.T, web, worker *core.Locks) {
 	must(t, third.Complete(t.Context(), []byte("paid"), time.Minute))
 	var busy *core.NotAcquiredError
 	if _, err := worker.Acquire(t.Context(), "chain"); !errors.As(err, &busy) || string(busy.Result) != "paid" {
-		t.Errorf("the refusal is %v, %+v", err, busy)
+		t.Errorf("Acquire returned %v, %+v, want a refusal with the result paid", err, busy)
 	}
 }
 
@@ -236,7 +236,7 @@ func TestResume_SavesItsFence(t *testing.T) {
 	must(t, rdb.Del(t.Context(), "k").Err())
 	next := acquire(t, newLocks(t, core.Redis(rdb)), "k")
 	if next.Fence() <= resumed.Fence() {
-		t.Errorf("fence %d after %d", next.Fence(), resumed.Fence())
+		t.Errorf("the next holder's fence is %d, want more than the worker's %d", next.Fence(), resumed.Fence())
 	}
 	wantErr(t, resumed.Release(t.Context()), core.ErrLost)
 	release(t, next)
@@ -535,7 +535,7 @@ func TestTransfer_WaiterNoticesShorterTTL(t *testing.T) {
 		_, err := lease.Transfer(t.Context(), ttl)
 		must(t, err)
 		if took := timeOf(func() { release(t, <-waiter) }); took < ttl || took > 2*ttl {
-			t.Errorf("the waiter got the key after %v", took)
+			t.Errorf("the waiter got the key after %v, want between %v and %v", took, ttl, 2*ttl)
 		}
 	})
 }

@@ -110,7 +110,7 @@ func TestWait_BacksOffInAnOutage(t *testing.T) {
 				began := time.Now()
 				wg.Wait()
 				if took := time.Since(began); took > 5*time.Second {
-					t.Errorf("recovery took %v", took)
+					t.Errorf("the waiters finished %v after the recovery, want at most 5 s", took)
 				}
 			})
 		})
