@@ -36,7 +36,7 @@ func TestAnyBytes_StayData(t *testing.T) {
 			info, err := other.Inspect(t.Context(), text)
 			must(t, err)
 			if busy := refusal(t, other, text); busy.Fingerprint != short || info.Holders[0].Label != short || info.Answer != len(text) {
-				t.Errorf("%q: got %+v and %+v", text, busy, info)
+				t.Errorf("key %q: got the refusal %+v and the info %+v, want the fingerprint, label and result size that were stored", text, busy, info)
 			}
 		}
 
@@ -81,7 +81,7 @@ func TestSweep_DeletesOnlyEndedRows(t *testing.T) {
 		acquire(t, db.engine(), "held")
 		testwait.Until(t, "the sweep", func() bool { return db.queryInt(`SELECT count(*) FROM latchkit_locks`) <= 5 })
 		if got := db.queryText(`SELECT string_agg(key, ' ' ORDER BY key) FROM latchkit_locks`); got != "ahead completed held locked recent" {
-			t.Errorf("the rows are %s", got)
+			t.Errorf("the rows after the sweep are %q, want ahead, completed, held, locked and recent", got)
 		}
 	})
 }

@@ -201,7 +201,7 @@ func TestPage_ConnectionString(t *testing.T) {
 		var level string
 		testwait.Until(t, "a connection within its timeout", func() bool { return pool.QueryRow(`SHOW transaction_isolation`).Scan(&level) == nil })
 		if level != "read committed" {
-			t.Errorf("the level is %s", level)
+			t.Errorf("the isolation level is %q, want read committed", level)
 		}
 	})
 }

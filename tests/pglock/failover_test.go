@@ -85,7 +85,7 @@ func checkPromotion(t *testing.T, db *database, primary, standby *sqltest.Server
 
 	primary.Kill()
 	if err := held.Extend(t.Context(), time.Hour); !errors.Is(err, core.ErrUnavailable) {
-		t.Errorf("got %v without a primary", err)
+		t.Errorf("Extend without a primary returned %v, want ErrUnavailable", err)
 	}
 	promoted := db.at(standby.Socket())
 	promoted.exec(`SELECT pg_promote()`)

@@ -226,7 +226,7 @@ func TestRaces_AtEveryIsolationLevel(t *testing.T) {
 			db.exec(`UPDATE latchkit_locks SET expires = now()`)
 			must(t, race(`UPDATE latchkit_locks SET holders = '{}', fence = 9000000000000000, expires = now() + interval '1 hour'`, claim))
 			if grant.Fence != 9000000000000001 || !grant.Ahead {
-				t.Errorf("%s: got %+v", level, grant)
+				t.Errorf("%s: the grant is %+v, want the fence 9000000000000001 and Ahead", level, grant)
 			}
 
 			must(t, race(touch, extend))

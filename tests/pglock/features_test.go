@@ -66,7 +66,7 @@ func TestOnce_SharesOneResult(t *testing.T) {
 					return 41 + runs.Add(1), nil
 				}, core.WithWait(time.Minute))
 				if got != 42 || err != nil {
-					t.Errorf("got %d, %v", got, err)
+					t.Errorf("Once returned %d, %v, want 42", got, err)
 				}
 			})
 		}
@@ -115,7 +115,7 @@ func TestTransfer_OneWorkerResumes(t *testing.T) {
 
 		refusal(t, other, "export")
 		if info, err := other.Inspect(t.Context(), "export"); err != nil || len(info.Holders) != 1 || !info.Holders[0].Transferred {
-			t.Fatalf("got %+v, %v", info, err)
+			t.Fatalf("Inspect returned %+v, %v, want one transferred holder", info, err)
 		}
 
 		var workers []func() (*core.Lease, error)
@@ -139,7 +139,7 @@ func TestTransfer_OneWorkerResumes(t *testing.T) {
 		must(t, resumed[0].Complete(t.Context(), []byte("url"), time.Minute))
 		busy := refusal(t, other, "export")
 		if !busy.Completed || string(busy.Result) != "url" || busy.Fingerprint != "csv" || busy.RetryAfter > time.Minute {
-			t.Errorf("got %+v", busy)
+			t.Errorf("the refusal is %+v, want a completed key with the result url and the fingerprint csv, for at most a minute", busy)
 		}
 		if db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE expires > now() + interval '1 minute'`) > 0 {
 			t.Error("the row outlasts its completion")
@@ -158,7 +158,7 @@ func TestComplete_BesideAJoinedHold(t *testing.T) {
 
 		must(t, outer.Complete(t.Context(), []byte("receipt"), time.Hour))
 		if busy := refusal(t, other, "k"); busy.Completed || busy.Result != nil {
-			t.Errorf("got %+v while the work goes on", busy)
+			t.Errorf("the refusal is %+v while the work goes on, want a held key without a result", busy)
 		}
 
 		must(t, inner.Release(t.Context()))
@@ -175,7 +175,7 @@ func TestForceRelease_FromAnotherInstance(t *testing.T) {
 		must(t, err)
 		if !info.Held || info.Backend != "postgres" || info.Waiters != -1 || len(info.Holders) != 1 ||
 			info.Holders[0].Label != "web 1" || info.Holders[0].Fence != lease.Fence() {
-			t.Fatalf("got %+v", info)
+			t.Fatalf("Inspect returned %+v, want Waiters -1 and one holder on postgres, web 1, with the fence %d", info, lease.Fence())
 		}
 
 		must(t, operator.ForceRelease(t.Context(), "k"))
@@ -220,7 +220,7 @@ func TestSpans_NameTheBackendAndTheHolder(t *testing.T) {
 			got = append(got, strings.TrimSpace(span.Name()+" "+backend.AsString()+" "+outcome.AsString()))
 		}
 		if got := strings.Join(got, ", "); got != "lock.acquire postgres acquired, lock.acquire postgres contended, lock.release postgres" {
-			t.Fatalf("got %s", got)
+			t.Fatalf("the spans are %q, want an acquired and a contended lock.acquire and a lock.release, all on postgres", got)
 		}
 
 		holder, contender := spans.Ended()[0], spans.Ended()[1]
@@ -239,7 +239,7 @@ func TestAcquire_RefusesOtherLockModes(t *testing.T) {
 		} {
 			_, err := locks.Acquire(t.Context(), "k", option)
 			if !errors.Is(err, core.ErrInvalidOption) || !strings.Contains(err.Error(), name) {
-				t.Errorf("%s: got %v", name, err)
+				t.Errorf("%s: Acquire returned %v, want ErrInvalidOption that names the option", name, err)
 			}
 		}
 	})

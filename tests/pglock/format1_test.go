@@ -60,12 +60,12 @@ func TestFormat1_RowsOpen(t *testing.T) {
 
 		const held = "held \xff%"
 		if busy := refusal(t, locks, held); busy.Completed || busy.Fingerprint != "p\x00" || busy.Note != "trace\x00" {
-			t.Errorf("got %+v", busy)
+			t.Errorf("the refusal is %+v, want a held key with the row's fingerprint and note", busy)
 		}
 		info, err := locks.Inspect(t.Context(), held)
 		must(t, err)
 		if h := info.Holders[0]; h.Label != "web 1" || h.Since.UnixMilli() != 1767323045678 || h.Fence != 1767323045678000 {
-			t.Errorf("got %+v", h)
+			t.Errorf("the holder is %+v, want web 1 since 1767323045678 ms, with the fence 1767323045678000", h)
 		}
 		h := driver.Hold{Key: driver.Key{Prefix: "shop:", Name: held}, Owner: "00112233445566778899aabbccddeeff"}
 		_, err = backend.Release(t.Context(), h, driver.After{})

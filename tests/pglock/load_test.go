@@ -79,7 +79,7 @@ func TestRenewal_DuringAFlood(t *testing.T) {
 			flood.Go(func() {
 				for floodCtx.Err() == nil {
 					if got := post(shop, fmt.Sprint("/orders/", i), "", ""); got.Code != http.StatusServiceUnavailable && floodCtx.Err() == nil {
-						t.Errorf("got status %d", got.Code)
+						t.Errorf("a request in the flood got the status %d, want 503", got.Code)
 						return
 					}
 				}

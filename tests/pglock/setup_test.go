@@ -28,7 +28,7 @@ func setUpError(t *testing.T, backend core.Backend) error {
 	locks := newEngine(t, fallback.Wrap(backend))
 	for range 4 { // more than the breaker needs
 		if got := post(newShop(locks, created, ginlock.WithFailOpen()), "/orders/1", "", ""); got.Code < http.StatusInternalServerError {
-			t.Errorf("got status %d", got.Code)
+			t.Errorf("the request got the status %d, want 5xx, because a faulty set-up must not fail open", got.Code)
 		}
 	}
 	_, err := locks.Acquire(t.Context(), "k")
@@ -67,7 +67,7 @@ func TestMalformedURL_HidesThePassword(t *testing.T) {
 			must(t, locks.Close(t.Context()))
 		}
 		if err == nil || strings.Contains(err.Error(), "secret") || !strings.Contains(err.Error(), "URL") {
-			t.Errorf("%s: got %v", c.name, err)
+			t.Errorf("%s: got the error %v, want one that names the URL and hides the password", c.name, err)
 		}
 	}
 }
