@@ -47,7 +47,7 @@ func TestSentinel_FailoverLosesLock(t *testing.T) {
 			return err == nil
 		})
 		if next.Fence() <= lease.Fence() {
-			redistest.Strict(t).Errorf("fence %d after %d", next.Fence(), lease.Fence())
+			redistest.Strict(t).Errorf("the fence on the new master is %d, want more than the previous %d", next.Fence(), lease.Fence())
 		}
 		select {
 		case <-lease.Context().Done():
@@ -87,7 +87,7 @@ func TestSentinel_FailoverKeepsReplicatedLock(t *testing.T) {
 			next, err := other.Acquire(ctx, "k", core.WithWait(20*time.Second))
 			if err == nil {
 				if next.Fence() <= lease.Fence() {
-					redistest.Strict(t).Errorf("fence %d after %d", next.Fence(), lease.Fence())
+					redistest.Strict(t).Errorf("the fence on the new master is %d, want more than the previous %d", next.Fence(), lease.Fence())
 				}
 				err = next.Release(ctx)
 			}
