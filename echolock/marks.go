@@ -9,6 +9,13 @@ import (
 // MarkFailed makes the request a failure, whatever its status and [WithSuccess] say. Nothing is stored
 // and the key is freed, so a retry runs the handler again. Use it for a failure that is sent with 200.
 //
+// Call it too in a handler that stops early, if a timeout sends its failure with 200 through the
+// handler's own context, or another middleware has set a 2xx status. The lock takes either for the
+// handler's success.
+//
+// The lock cannot see a response that goes through a writer from outside it, such as one that an outer
+// middleware has saved. A handler that responds that way must call MarkFailed or [MarkDone].
+//
 // Like [MarkDone] it reaches every lock around the handler, and does nothing outside of one.
 func MarkFailed(c echo.Context) { admit.MarkFailed(c.Request().Context()) }
 

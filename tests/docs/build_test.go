@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -35,6 +37,24 @@ func buildProgram(t *testing.T, b block) string {
 func build(t *testing.T, name string, files map[string]string) string {
 	t.Helper()
 	return buildPackage(t, "./tests/docs/"+name, "-overlay", writeOverlay(t, name, files))
+}
+
+// buildVariants builds several programs, each given as its files, into one executable, because linking
+// takes longer than anything else here. The first argument of the executable names the program to run.
+func buildVariants(t *testing.T, name string, variants map[string]map[string]string) string {
+	t.Helper()
+	toLibrary := strings.NewReplacer("package main", "package variant", "func main()", "func Main()")
+	files := map[string]string{}
+	var imports, mains string
+	for _, variant := range slices.Sorted(maps.Keys(variants)) {
+		for file, text := range variants[variant] {
+			files[variant+"/"+file] = toLibrary.Replace(text)
+		}
+		imports += fmt.Sprintf("import %s %q\n", variant, module+"/tests/docs/"+name+"/"+variant)
+		mains += fmt.Sprintf("%q: %s.Main, ", variant, variant)
+	}
+	files["main.go"] = "package main\nimport \"os\"\n" + imports + "func main() { map[string]func(){" + mains + "}[os.Args[1]]() }\n"
+	return build(t, name, files)
 }
 
 // writeOverlay returns an overlay file that places files in a folder below this package, so that they

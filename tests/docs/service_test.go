@@ -7,14 +7,14 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/latchkit/latchkit/core"
-	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
@@ -24,56 +24,16 @@ const (
 	docListen = ":8080"
 )
 
-// On SIGTERM the tutorial's service finishes the request in progress, releases its lock, and exits.
-func TestService_GracefulShutdown(t *testing.T) {
-	t.Parallel()
-	addr := redistest.Start(t).Addr()
-	locks := newShopLocks(t, addr)
-	service, listen := startTutorial(t, 0, addr)
-
-	statuses := make(chan int, 1)
-	go func() { statuses <- postPayment(t, listen, "slow", "") }()
-	waitUntilHeld(t, locks, "order:slow")
-	service.stop(t, syscall.SIGTERM)
-
-	if status := <-statuses; status != http.StatusOK {
-		t.Errorf("a payment under way got status %d", status)
-	}
-	if info, err := locks.Inspect(t.Context(), "order:slow"); err != nil || info.Held {
-		t.Errorf("the service left the order locked: %+v, %v", info, err)
-	}
-}
-
-// A stream uses up the time of Shutdown. A payment that finishes after that must still be stored.
-func TestService_ShutdownWithOpenStream(t *testing.T) {
-	t.Parallel()
-	addr := redistest.Start(t).Addr()
-	locks := newShopLocks(t, addr)
-	service, listen := startTutorial(t, 1, addr, "DOC_GRACE=10ms")
-
-	var requests sync.WaitGroup
-	for order, key := range map[string]string{"stream": "", "late": "k1"} {
-		requests.Go(func() { postPayment(t, listen, order, key) })
-		waitUntilHeld(t, locks, "order:"+order)
-	}
-	service.stop(t, syscall.SIGTERM)
-	requests.Wait()
-
-	if info, err := locks.Inspect(t.Context(), core.JoinKey("user:ada", "Idempotency-Key:k1")); err != nil || !info.Completed {
-		t.Errorf("a retry would pay again: %+v, %v\n%s", info, err, service.out)
-	}
-}
-
 // The service responds with 503 at once if Redis refuses connections.
 func TestService_RedisDown(t *testing.T) {
 	t.Parallel()
-	startTutorial(t, 0, "127.0.0.1"+freePort(t)) // builds it, which may take longer than the wait below
+	startTutorial(t, 0, "redis", "127.0.0.1"+freePort(t)) // builds it, which may take longer than the wait below
 
 	// Load can only slow a response down, so one fast response shows that the client does not
 	// redial. Each try has a new process, because after many failed dials any go-redis client
 	// fails at once.
 	testwait.Until(t, "a 503 within 300 ms", func() bool {
-		service, listen := startTutorial(t, 0, "127.0.0.1"+freePort(t))
+		service, listen := startTutorial(t, 0, "redis", "127.0.0.1"+freePort(t))
 		defer service.kill()
 
 		for range 5 {
@@ -89,12 +49,16 @@ func TestService_RedisDown(t *testing.T) {
 	})
 }
 
-func waitUntilHeld(t *testing.T, locks *core.Locks, key string) {
+// startPostgres returns the URL of an empty database on a new server.
+func startPostgres(t *testing.T) string {
 	t.Helper()
-	testwait.Until(t, "a request to hold "+key, func() bool {
-		info, err := locks.Inspect(t.Context(), key)
-		return err == nil && info.Held
-	})
+	sqltest.Require(t, "postgres")
+	server, err := sqltest.StartPostgres(sqltest.PostgresOptions{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(server.Stop)
+	return "postgres://postgres@/postgres?port=5432&host=" + filepath.Dir(server.Socket())
 }
 
 // Every documented client fails fast if Redis is down. By default go-redis dials five times.
@@ -159,9 +123,27 @@ func postPayment(t *testing.T, listen, order, key string) (status int) {
 	return resp.StatusCode
 }
 
+// output is what a process has printed so far.
+type output struct {
+	mu   sync.Mutex
+	text bytes.Buffer
+}
+
+func (o *output) Write(p []byte) (int, error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.Write(p)
+}
+
+func (o *output) String() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.text.String()
+}
+
 type process struct {
 	cmd   *exec.Cmd
-	out   *bytes.Buffer // must not be read before ended is closed
+	out   *output
 	ended chan struct{}
 }
 
@@ -170,12 +152,16 @@ func (p process) kill() {
 	<-p.ended
 }
 
-// stop sends a signal, and waits for the process to exit with success.
-func (p process) stop(t *testing.T, signal os.Signal) {
+func (p process) terminate(t *testing.T) {
 	t.Helper()
-	if err := p.cmd.Process.Signal(signal); err != nil {
+	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// wait waits for the process to exit with success.
+func (p process) wait(t *testing.T) {
+	t.Helper()
 	select {
 	case <-p.ended:
 	case <-time.After(testTimeout):
@@ -189,7 +175,7 @@ func (p process) stop(t *testing.T, signal os.Signal) {
 // startService runs a server until the test ends, and returns when it listens.
 func startService(t *testing.T, addr string, cmd *exec.Cmd, env ...string) process {
 	t.Helper()
-	p := process{cmd, new(bytes.Buffer), make(chan struct{})}
+	p := process{cmd, new(output), make(chan struct{})}
 	cmd.Stdout, cmd.Stderr = p.out, p.out
 	cmd.Env = append(append(os.Environ(), "GIN_MODE=release"), env...)
 	if err := cmd.Start(); err != nil {

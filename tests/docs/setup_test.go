@@ -16,6 +16,7 @@ func TestSetUpBlocks_AreRun(t *testing.T) {
 	t.Parallel()
 	_, run := spliceShop(t)
 	run = append(run, tutorialBlocks(t)...)
+	run = append(run, productionBlock(t, "func main()"))
 
 	var blocks []block
 	for _, p := range allPages(t) {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 const tutorialPage = "docs/getting-started.md"
@@ -32,13 +33,20 @@ func tutorialBlocks(t *testing.T) []block {
 	return readPage(tutorialPage, text).blocks
 }
 
-// readTutorial follows the tutorial as a reader would, and returns its steps.
-func readTutorial(t *testing.T) (steps []tutorialStep) {
+// tutorialBackends are the choices of the first step, each with the text that marks its backend.go.
+var tutorialBackends = map[string]string{"redis": "core.Redis(", "postgres": "pglock.Backend("}
+
+// readTutorial follows the tutorial as a reader with that backend would, and returns its steps.
+func readTutorial(t *testing.T, backend string) (steps []tutorialStep) {
 	t.Helper()
 	files := map[string]string{}
 	var step tutorialStep
 	for _, b := range tutorialBlocks(t) {
 		switch {
+		case strings.Contains(b.text, "func newBackend()"):
+			if strings.Contains(b.text, tutorialBackends[backend]) {
+				files["backend.go"] = b.text
+			}
 		case b.lang == "go":
 			editTutorial(t, files, b)
 		case b.lang == "sh" && strings.HasPrefix(b.text, "curl "):
@@ -81,70 +89,34 @@ func editTutorial(t *testing.T, files map[string]string, b block) {
 	}
 }
 
-// tutorialPrelude is added to each step: the test's addresses and grace period, and orders whose
-// payments take a special course.
-const tutorialPrelude = `package step
+// tutorialPrelude is added to each step, for the test's addresses.
+const tutorialPrelude = `package main
 
-import (
-	"cmp"
-	"os"
-	"os/signal"
-	"syscall"
-	"time"
+import "os"
 
-	"github.com/gin-gonic/gin"
-)
-
-var (
-	docRedis, docListen = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN")
-	docGrace, _         = time.ParseDuration(os.Getenv("DOC_GRACE"))
-	terminated          = make(chan os.Signal, 1) // registered in init, so that no signal is missed
-)
-
-func init() { signal.Notify(terminated, syscall.SIGTERM) }
-
-func grace(d time.Duration) time.Duration { return cmp.Or(docGrace, d) }
-
-func charge(c *gin.Context, d time.Duration) {
-	switch c.Param("order") {
-	case "slow": // ends during Shutdown
-		<-terminated
-		time.Sleep(200 * time.Millisecond)
-	case "late": // ends during Close
-		<-c.Request.Context().Done()
-		time.Sleep(200 * time.Millisecond)
-	case "stream":
-		c.Writer.Flush()
-		<-c.Request.Context().Done()
-	default:
-		time.Sleep(d)
-	}
-}
+var docRedis, docListen = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN")
 `
 
-var tutorialRewrites = strings.NewReplacer("package main", "package step", "func main()", "func Main()",
-	`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen", "time.Sleep(", "charge(c, ", "20*time.Second", "grace(20*time.Second)")
+var tutorialRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen")
 
-// startTutorial runs the service of a step, counted from 0, and returns it and its address. The steps are
-// packages of one executable, because linking takes longer than anything else here.
-func startTutorial(t *testing.T, step int, redis string, env ...string) (process, string) {
+// startTutorial runs the service of a step, counted from 0, and returns it and its address. server is
+// the address of a Redis or the URL of a database.
+func startTutorial(t *testing.T, step int, backend, server string) (process, string) {
 	t.Helper()
-	files := map[string]string{}
-	var imports, mains string
-	for i, s := range readTutorial(t) {
-		name := fmt.Sprint("step", i)
-		for file, text := range s.files {
-			files[name+"/"+file] = tutorialRewrites.Replace(text)
+	variants := map[string]map[string]string{}
+	for name := range tutorialBackends {
+		for i, s := range readTutorial(t, name) {
+			files := map[string]string{"prelude.go": tutorialPrelude}
+			for file, text := range s.files {
+				files[file] = tutorialRewrites.Replace(text)
+			}
+			variants[fmt.Sprint(name, i)] = files
 		}
-		files[name+"/prelude.go"] = tutorialPrelude
-		imports += fmt.Sprintf("import %s %q\n", name, module+"/tests/docs/tutorial/"+name)
-		mains += fmt.Sprintf("%q: %s.Main, ", name, name)
 	}
-	files["main.go"] = "package main\nimport \"os\"\n" + imports + "func main() { map[string]func(){" + mains + "}[os.Args[1]]() }\n"
 
 	listen := "127.0.0.1" + freePort(t)
-	cmd := exec.Command(build(t, "tutorial", files), fmt.Sprint("step", step))
-	return startService(t, listen, cmd, append(env, "DOC_REDIS="+redis, "DOC_LISTEN="+listen)...), listen
+	cmd := exec.Command(buildVariants(t, "tutorial", variants), fmt.Sprint(backend, step))
+	return startService(t, listen, cmd, "DOC_REDIS="+server, "DATABASE_URL="+server, "DOC_LISTEN="+listen), listen
 }
 
 var (
@@ -152,33 +124,47 @@ var (
 	spanLines      = regexp.MustCompile(`(?m)^lock\..*\S`)
 )
 
-// Each step's commands print what the tutorial shows.
+// Each step's commands print what the tutorial shows, on either backend.
 func TestTutorial_PrintsItsOutput(t *testing.T) {
 	t.Parallel()
-	redis := redistest.Start(t).Addr()
 	if _, err := exec.LookPath("curl"); err != nil {
 		t.Fatal("the tutorial needs curl, which make test-repo installs")
 	}
-	for i, step := range readTutorial(t) {
-		t.Run(fmt.Sprintf("%s:%d", tutorialPage, step.requests.line), func(t *testing.T) {
+	for backend, startServer := range map[string]func(*testing.T) string{
+		"redis":    func(t *testing.T) string { return redistest.Start(t).Addr() },
+		"postgres": startPostgres,
+	} {
+		t.Run(backend, func(t *testing.T) {
 			t.Parallel()
-			service, listen := startTutorial(t, i, redis)
-			shell := exec.CommandContext(t.Context(), "sh", "-ec", strings.ReplaceAll(step.requests.text, "localhost"+docListen, listen))
-			shell.Env = append(os.Environ(), "no_proxy=127.0.0.1")
-			out, err := shell.CombinedOutput()
-			if err != nil {
-				t.Fatalf("the step's commands failed: %v\n%s", err, out)
-			}
-			service.stop(t, os.Interrupt)
-
-			got, want := omittedHeaders.ReplaceAllString(strings.ReplaceAll(string(out), "\r", ""), ""), step.output.text
-			if step.output.lang == "text" {
-				got, want = sortedSpans(service.out.String()), sortedSpans(want)
-			}
-			if strings.TrimSpace(got) != strings.TrimSpace(want) || want == "" {
-				t.Errorf("%s:%d shows\n%s\nbut the output is\n%s", tutorialPage, step.output.line, want, got)
+			server := startServer(t)
+			for i, step := range readTutorial(t, backend) {
+				t.Run(fmt.Sprintf("%s:%d", tutorialPage, step.requests.line), func(t *testing.T) {
+					t.Parallel()
+					service, listen := startTutorial(t, i, backend, server)
+					checkTutorialStep(t, step, service, listen)
+				})
 			}
 		})
+	}
+}
+
+func checkTutorialStep(t *testing.T, step tutorialStep, service process, listen string) {
+	shell := exec.CommandContext(t.Context(), "sh", "-ec", strings.ReplaceAll(step.requests.text, "localhost"+docListen, listen))
+	shell.Env = append(os.Environ(), "no_proxy=127.0.0.1")
+	out, err := shell.CombinedOutput()
+	if err != nil {
+		t.Fatalf("the step's commands failed: %v\n%s", err, out)
+	}
+
+	got, want := omittedHeaders.ReplaceAllString(strings.ReplaceAll(string(out), "\r", ""), ""), step.output.text
+	if step.output.lang == "text" {
+		testwait.Until(t, "the service to print its spans", func() bool {
+			return len(spanLines.FindAllString(service.out.String(), -1)) >= strings.Count(want, "\n")
+		})
+		got, want = sortedSpans(service.out.String()), sortedSpans(want)
+	}
+	if strings.TrimSpace(got) != strings.TrimSpace(want) || want == "" {
+		t.Errorf("%s:%d shows\n%s\nbut the output is\n%s", tutorialPage, step.output.line, want, got)
 	}
 }
 

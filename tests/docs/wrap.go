@@ -64,6 +64,7 @@ var frameworks = []struct{ name, code string }{
 	{"ginlock", "type middleware = gin.HandlerFunc\nvar r *gin.Engine\nvar auth, pay, create, checkout, buy gin.HandlerFunc\nvar theShop, user ginlock.KeyFunc\nvar wait ginlock.Option\n"},
 	{"gin", "var r *gin.Engine\nvar pay gin.HandlerFunc\n"},
 	{"echolock", "var e *echo.Echo\nvar pay echo.HandlerFunc\nvar user echolock.KeyFunc\nvar auth middleware\ntype middleware = echo.MiddlewareFunc\n"},
+	{"echo", "var e *echo.Echo\n"},
 	{"echo5lock", "var e *echo5.Echo\nvar pay echo5.HandlerFunc\n"},
 	{"fiberlock", "var app *fiber.App\nvar pay fiber.Handler\nvar config timeout.Config\n"},
 	{"connectlock", "var mux *http.ServeMux\nvar auth connect.Interceptor\n"},
@@ -87,8 +88,11 @@ var (
 
 // pagePreludes declare what the fragments of a page use from its other blocks, or from another page.
 var pagePreludes = map[string]string{
-	"docs/middleware-order.md": "\nvar recovery, requestID, gzip, bodyLimit, timeout, contextTimeout, transaction middleware\n",
-	"docs/getting-started.md":  "\nfunc newTracer() *otellock.Tracer { return nil }\n",
+	"docs/gin.md":             "\nvar recovery, requestID, gzip, timeout, transaction gin.HandlerFunc\n",
+	"docs/echo.md":            "\nvar recovery, requestID, gzip, bodyLimit, contextTimeout, transaction echo.MiddlewareFunc\n",
+	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\n",
+	"docs/jobs.md":            "\nvar tracer core.Tracer\n",
+	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
 	"docs/testing.md": `
 var (
 	newRouter   func(core.Locker) http.Handler
@@ -100,10 +104,28 @@ var openTestDatabase func(*testing.T) *sql.DB
 `,
 }
 
+// otherFiles declare what the main function of a page uses from the other files of its program.
+var otherFiles = map[string]string{
+	"docs/getting-started.md": "\nvar newBackend func() core.Backend\n",
+	"docs/production.md": `
+var (
+	newRouter     func(*sql.DB) http.Handler
+	runJobs       func(context.Context) error
+	newGRPCServer func(*sql.DB) interface {
+		Serve(net.Listener) error
+		GracefulStop()
+	}
+)
+`,
+}
+
 // program turns a block into a package that compiles if the block is correct. A fragment is either
 // declarations or the body of a function.
 func program(b block) (string, error) {
 	at := b.lineDirective()
+	if b.isFile() && strings.Contains(b.text, "func main()") {
+		return at + b.text + otherFiles[b.page], nil
+	}
 	if b.isFile() {
 		return at + b.text, nil
 	}

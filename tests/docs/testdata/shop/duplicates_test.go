@@ -105,7 +105,7 @@ func TestDuplicates_BodyHash(t *testing.T) {
 	withPods(t, func(t *testing.T) {
 		s := newStorefront(t)
 		r, user, create := s.r.Use(s.auth), sessionUser, s.handle
-		//docs:block docs/duplicates.md ginlock.BodyHash()
+		//docs:block docs/duplicates.md user, ginlock.BodyHash()
 
 		s.want("no body", shopRequest{path: "/orders", user: "7"}, http.StatusBadRequest, 0)
 		s.want("no user", shopRequest{path: "/orders", body: "sku=1"}, http.StatusBadRequest, 0)
@@ -160,18 +160,16 @@ func TestDuplicates_Form(t *testing.T) {
 	})
 }
 
-func TestDuplicates_WithSuccess(t *testing.T) {
+func TestDuplicates_BodyHashWithParameter(t *testing.T) {
 	withPods(t, func(t *testing.T) {
 		s := newStorefront(t)
-		r, auth, user := s.r, s.auth, sessionUser
-		//docs:block docs/duplicates.md ginlock.WithSuccess(
-		s.wantIdempotency(http.StatusCreated)
+		r, user, create := s.r.Use(s.auth), sessionUser, s.handle
+		//docs:block docs/duplicates.md /tickets/:id/review
 
-		for status, reruns := range map[int]int32{200: 0, 204: 0, 303: 0, 402: 0, 400: 1, 503: 1} {
-			s.respond = func(c *gin.Context) { c.Status(status) }
-			req := keyedPost("/cart", http.StatusText(status))
-			s.want(req.key, req, status, 1)
-			s.want(req.key+", retried", req, status, reruns)
+		for _, path := range []string{"/tickets/1/review", "/tickets/2/review"} {
+			review := shopRequest{path: path, user: "7", body: "stars=5"}
+			s.want(path, review, http.StatusCreated, 1)
+			s.want(path+", again", review, http.StatusConflict, 0)
 		}
 	})
 }

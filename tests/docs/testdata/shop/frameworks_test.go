@@ -2,6 +2,7 @@ package shop
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"testing"
 
@@ -70,35 +71,38 @@ func TestPackageComments_HTTP(t *testing.T) {
 }
 
 // behind is huma's adapter.
-//docs:block docs/getting-started.md func behind(
+//docs:block docs/nethttp.md func behind(
 
-func TestGettingStarted_HTTPFrameworks(t *testing.T) {
+func TestFrameworkPages_LockTheOrder(t *testing.T) {
 	startPodsOnRedis(t)
 	for name, newService := range map[string]func(t *testing.T) webClient{
 		"echo": func(t *testing.T) webClient {
-			e, pay := echo4.New(), echoPay
-			//docs:block docs/getting-started.md echolock.ByParam(
-			return serveWeb(t, e)
+			return serveWeb(t, newEchoShop())
 		},
 		"fiber": func(t *testing.T) webClient {
-			app, pay := fiber.New(), fiberPay
-			//docs:block docs/getting-started.md fiberlock.ByParam(
+			app := fiber.New(fiber.Config{ErrorHandler: func(c fiber.Ctx, err error) error {
+				if errors.Is(err, errWork) {
+					err = fiber.ErrBadGateway
+				}
+				return fiber.DefaultErrorHandler(c, err)
+			}})
+			//docs:block docs/fiber.md work(c.Context())
 			return serveFiber(t, app)
 		},
 		"net/http": func(t *testing.T) webClient {
 			mux, pay := http.NewServeMux(), httpPay
-			//docs:block docs/getting-started.md mux.Handle("POST
+			//docs:block docs/nethttp.md httplock.ByParam("order")(pay)
 			return serveWeb(t, mux)
 		},
 		"chi": func(t *testing.T) webClient {
 			r, pay := chi.NewRouter(), httpPay
-			//docs:block docs/getting-started.md chi.URLParam
+			//docs:block docs/nethttp.md chi.URLParam
 			return serveWeb(t, r)
 		},
 		"go-zero": func(t *testing.T) webClient {
 			logx.Disable()
 			config, pay := rest.RestConf{}, httpPay
-			//docs:block docs/getting-started.md rest.MustNewServer(
+			//docs:block docs/nethttp.md rest.MustNewServer(
 			service, err := rest.NewServerless(server)
 			wantError(t, err, nil)
 			return serveWeb(t, http.HandlerFunc(service.Serve))

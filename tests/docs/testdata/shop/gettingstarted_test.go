@@ -16,7 +16,7 @@ func TestGettingStarted_PlainLock(t *testing.T) {
 	startPodsOnRedis(t)
 	for name, run := range map[string]func(ctx context.Context) error{
 		"Do": func(ctx context.Context) error {
-			//docs:block docs/getting-started.md core.Do(
+			//docs:block docs/getting-started.md core.Do(ctx
 			return err
 		},
 		"Acquire": func(ctx context.Context) error {
@@ -64,9 +64,16 @@ func TestGettingStarted_Int(t *testing.T) {
 	wantEqual(t, "order 042", client.do(http.MethodPost, "/orders/042/pay", "").status, http.StatusConflict)
 }
 
-func TestGettingStarted_ErrorHandler(t *testing.T) {
+func TestGettingStarted_Reentrancy(t *testing.T) {
 	startPodsOnRedis(t)
-	r, pay := gin.New(), ginPay
-	//docs:block docs/getting-started.md ginlock.WithErrorHandler(
-	wantEqual(t, "the rejection", serveWeb(t, r).wantOrderLocked().body, `{"message":"this order is being paid"}`)
+	r := gin.New()
+	//docs:block docs/getting-started.md core.JoinKey("order"
+	var key string
+	work = func(ctx context.Context) error {
+		lease, _ := core.FromContext(ctx)
+		key = lease.Key()
+		return nil
+	}
+	wantEqual(t, "the payment", send(t.Context(), r, payPath, "").Code, http.StatusCreated)
+	wantEqual(t, "the inner lock's key", key, "order:42")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // A retry runs once, whichever of two neighboring releases get it and its first request.
@@ -250,4 +251,41 @@ func TestUpdateOrder_BesideAnotherLibrary(t *testing.T) {
 	wantEqual(t, "the other library acquires a free key", setNX("first"), true)
 	wantError(t, updateOrder(t.Context(), "42"), errWork)
 	wantEqual(t, "the other library acquires a released key", setNX("third"), true)
+}
+
+// The release with both locks leads neither beside the release before it nor beside the one after it.
+func TestLeadUnderBothLocks(t *testing.T) {
+	startPodsOnPostgres(t)
+	old, err := db.Conn(t.Context())
+	wantError(t, err, nil)
+	defer old.Close()
+	oldCalls := func(function string) (ok bool) {
+		wantError(t, old.QueryRowContext(t.Context(), "SELECT "+function+"(7)").Scan(&ok), nil)
+		return ok
+	}
+
+	var leads atomic.Bool
+	work = func(ctx context.Context) error { leads.Store(true); <-ctx.Done(); return ctx.Err() }
+	ctx, shutDown := context.WithCancel(t.Context())
+	defer shutDown()
+	ended := make(chan error, 1)
+
+	wantEqual(t, "the old release leads", oldCalls("pg_try_advisory_lock"), true)
+	go func() { ended <- leadUnderBothLocks(ctx, db, 7) }()
+	testwait.Until(t, "the wait for the old release", func() bool {
+		return leads.Load() || queryNumber(t, `SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND NOT granted`) == 1
+	})
+	wantEqual(t, "it leads beside the old release", leads.Load(), false)
+
+	stopNext := hold(t, "jobs")
+	oldCalls("pg_advisory_unlock")
+	testwait.Until(t, "the wait for the next release", func() bool { return leads.Load() || len(locks[0].Waiting()) == 1 })
+	wantEqual(t, "it leads beside the next release", leads.Load(), false)
+
+	stopNext()
+	testwait.Until(t, "it to lead", leads.Load)
+	wantEqual(t, "the old release can lead meanwhile", oldCalls("pg_try_advisory_lock"), false)
+	shutDown()
+	wantError(t, <-ended, context.Canceled)
+	wantEqual(t, "the old release can lead afterwards", oldCalls("pg_try_advisory_lock"), true)
 }

@@ -25,7 +25,7 @@ func TestMiddlewareOrder_Gin(t *testing.T) {
 	next := func(c *gin.Context) { c.Next() }
 	r, recovery, requestID, gzip, auth, timeout, user, pay := gin.New(), gin.Recovery(), next, next, ginAuth, next, userHeader, ginPay
 	transaction := func(c *gin.Context) { c.Next(); wantLease(c.Request.Context(), t) }
-	//docs:block docs/middleware-order.md r.Use(recovery
+	//docs:block docs/gin.md r.Use(recovery
 
 	client := serveWeb(t, r)
 	client.wantAuthenticated()
@@ -44,7 +44,7 @@ func TestMiddlewareOrder_Echo(t *testing.T) {
 			return next(c)
 		}
 	}
-	//docs:block docs/middleware-order.md e.Use(recovery
+	//docs:block docs/echo.md e.Use(recovery
 
 	client := serveWeb(t, e)
 	client.wantAuthenticated()
@@ -55,15 +55,21 @@ func TestMiddlewareOrder_Echo(t *testing.T) {
 func TestMiddlewareOrder_NetHTTP(t *testing.T) {
 	startPodsOnRedis(t)
 	next := func(h http.Handler) http.Handler { return h }
-	mux, server, recovery, gzip, auth, pay := http.NewServeMux(), new(http.Server), next, next, httpAuth, httpPay
-	user := func(r *http.Request) (string, error) { return r.Header.Get("User"), nil }
+	mux, server, recovery, gzip, pay := http.NewServeMux(), new(http.Server), next, next, httpPay
+	type userKey struct{}
+	userID := func(ctx context.Context) string { return ctx.Value(userKey{}).(string) }
+	auth := func(next http.Handler) http.Handler {
+		return httpAuth(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, r.Header.Get("User"))))
+		}))
+	}
 	transaction := func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			next.ServeHTTP(w, r)
 			wantLease(r.Context(), t)
 		})
 	}
-	//docs:block docs/middleware-order.md http.TimeoutHandler(
+	//docs:block docs/nethttp.md http.TimeoutHandler(
 
 	client := serveWeb(t, server.Handler)
 	client.wantAuthenticated()

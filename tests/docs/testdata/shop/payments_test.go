@@ -1,7 +1,6 @@
 package shop
 
 import (
-	"context"
 	"database/sql"
 	"net/http"
 	"path/filepath"
@@ -15,6 +14,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
+	"github.com/latchkit/latchkit/pglock"
 )
 
 // db is the database that payments.md uses without declaring it.
@@ -23,8 +23,6 @@ var db *sql.DB
 //docs:block docs/payments.md func payOrder(
 
 //docs:block docs/payments.md func credit(
-
-//docs:block docs/payments.md .Sweep(
 
 func openTestDatabase(t *testing.T) *sql.DB {
 	db, _ := startPaymentsDatabase(t)
@@ -58,6 +56,16 @@ func startPaymentsDatabase(t *testing.T) (db *sql.DB, url string) {
 	return db, url
 }
 
+// startPodsOnPostgres is like startPodsOnRedis, and also sets db.
+func startPodsOnPostgres(t *testing.T) {
+	t.Helper()
+	var url string
+	db, url = startPaymentsDatabase(t)
+	_, err := db.ExecContext(t.Context(), pglock.Schema())
+	wantError(t, err, nil)
+	startPods(t, pglock.Backend("pgx", url))
+}
+
 func queryNumber(t *testing.T, query string) (n int64) {
 	t.Helper()
 	wantError(t, db.QueryRowContext(t.Context(), query).Scan(&n), nil)
@@ -71,7 +79,6 @@ func TestPayments(t *testing.T) {
 
 	t.Run("Route", testPaymentsRoute)
 	t.Run("Consumer", func(t *testing.T) { testPaymentsConsumer(t, url) })
-	t.Run("Sweep", testPaymentsSweep)
 	t.Run("Fence", testPaymentsFence)
 }
 
@@ -121,33 +128,6 @@ func testPaymentsConsumer(t *testing.T, url string) {
 	}
 	wantError(t, credit(t.Context(), pool, "m1", 7, 100), nil)
 	wantEqual(t, "cents", queryNumber(t, `SELECT cents FROM accounts`), 100)
-}
-
-// The loop sweeps at its start, because an instance may not live for ten minutes, and ends with its context.
-func testPaymentsSweep(t *testing.T) {
-	_, err := db.ExecContext(t.Context(), `INSERT INTO latchkit (id, expires) VALUES ('old', now() - interval '1 hour')`)
-	wantError(t, err, nil)
-
-	ctx, shutDown := context.WithCancel(t.Context())
-	defer shutDown()
-	ended := make(chan struct{})
-	go func() { sweepRecords(ctx); close(ended) }()
-
-	deadline := time.Now().Add(20 * time.Second)
-	for queryNumber(t, `SELECT count(*) FROM latchkit WHERE expires < now()`) > 0 {
-		if time.Now().After(deadline) {
-			t.Error("the expired record was not swept")
-			break
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-
-	shutDown()
-	select {
-	case <-ended:
-	case <-time.After(20 * time.Second):
-		t.Error("the loop goes on after the shutdown")
-	}
 }
 
 // The first holder does not know that the key is gone, so only the database can refuse it.

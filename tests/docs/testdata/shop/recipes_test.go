@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -126,6 +127,20 @@ func TestLimitByPlan(t *testing.T) {
 	})
 }
 
+// The page says that the recipe needs Redis, for as long as PostgreSQL has no semaphore.
+func TestLimitByPlan_NeedsRedis(t *testing.T) {
+	startPodsOnPostgres(t)
+	r := gin.New()
+	r.POST("/", limitByPlan(userHeader))
+	wantEqual(t, "a request on PostgreSQL", send(t.Context(), r, "/", "", "User", "ada").Code, http.StatusInternalServerError)
+
+	page, err := os.ReadFile("../../../../docs/recipes.md")
+	wantError(t, err, nil)
+	_, section, _ := strings.Cut(string(page), "## Concurrent requests for each user")
+	introduction, _, _ := strings.Cut(section, "```")
+	wantEqual(t, "the recipe says that it needs Redis", strings.Contains(introduction, "needs Redis"), true)
+}
+
 func TestEnvelope(t *testing.T) {
 	withPods(t, func(t *testing.T) {
 		runs := countWork(0, errWork)
@@ -221,7 +236,7 @@ func TestSendCode(t *testing.T) {
 func TestOpenLocks(t *testing.T) {
 	server := miniredis.RunT(t)
 	server.RequireAuth("secret")
-	engine, closeLocks, err := openLocks(server.Addr(), "secret")
+	engine, rdb, err := openLocks(server.Addr(), "secret")
 	wantError(t, err, nil)
 
 	wantError(t, core.Do(t.Context(), engine, "order:42", func(context.Context) error {
@@ -229,21 +244,6 @@ func TestOpenLocks(t *testing.T) {
 		return nil
 	}), nil)
 
-	// Work that finishes during the shutdown is still recorded.
-	started, ended := make(chan struct{}), make(chan error, 1)
-	go func() {
-		_, err := core.Once(t.Context(), engine, "message:m1", time.Hour, func(ctx context.Context) (bool, error) {
-			close(started)
-			<-ctx.Done()
-			return true, nil
-		})
-		ended <- err
-	}()
-	<-started
-	wantError(t, closeLocks(), nil)
-	wantError(t, <-ended, nil)
-	wantEqual(t, "the result is in Redis", server.Exists("shop:lock:message:m1"), true)
-
-	_, err = engine.Acquire(t.Context(), "order:42")
-	wantError(t, err, core.ErrClosed)
+	wantError(t, engine.Close(t.Context()), nil)
+	wantError(t, rdb.Close(), nil)
 }

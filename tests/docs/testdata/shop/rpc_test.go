@@ -5,8 +5,8 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc"
@@ -26,9 +26,9 @@ import (
 func TestGRPC_LocksTheOrder(t *testing.T) {
 	auth := grpcAuth
 	for name, newServer := range map[string]func(t *testing.T) *grpc.Server{
-		"getting started": func(t *testing.T) *grpc.Server {
+		"guide": func(t *testing.T) *grpc.Server {
 			startPodsOnRedis(t)
-			//docs:block docs/getting-started.md grpclock.UnaryServerInterceptor(
+			//docs:block docs/rpc.md lock := grpclock.
 			return server
 		},
 		"package comment": func(t *testing.T) *grpc.Server {
@@ -55,9 +55,9 @@ func TestGRPC_LocksTheOrder(t *testing.T) {
 func TestConnect_LocksTheOrder(t *testing.T) {
 	auth, orders, shopconnect := connectAuth, struct{}{}, connectPackage{}
 	for name, route := range map[string]func(t *testing.T, mux *http.ServeMux){
-		"getting started": func(t *testing.T, mux *http.ServeMux) {
+		"guide": func(t *testing.T, mux *http.ServeMux) {
 			startPodsOnRedis(t)
-			//docs:block docs/getting-started.md connectlock.NewInterceptor(
+			//docs:block docs/rpc.md connectlock.NewInterceptor(
 			mux.Handle(shopconnect.NewOrdersHandler(orders, interceptors))
 		},
 		"package comment": func(t *testing.T, mux *http.ServeMux) {
@@ -86,20 +86,39 @@ func TestConnect_LocksTheOrder(t *testing.T) {
 	}
 }
 
+// The handler is that of a payment with sqllock, which refuses a second click itself.
 func TestRPC_Replay(t *testing.T) {
 	startPodsOnRedis(t)
+	db, _ = startPaymentsDatabase(t)
 	auth, userID := grpcAuth, func(ctx context.Context) string { return ctx.Value(grpcUserKey{}).(string) }
 	//docs:block docs/rpc.md grpclock.WithReplay(
-	client, runs := serveGRPC(t, server), countWork(0)
+	client := serveGRPC(t, server)
+	var runs atomic.Int32
+	work = func(ctx context.Context) error {
+		runs.Add(1)
+		_, err := payOnce(ctx, "42")
+		if errors.Is(err, errAlreadyPaid) {
+			return status.Error(codes.FailedPrecondition, err.Error())
+		}
+		return err
+	}
 
 	wantEqual(t, "a payment", client.pay("42", "idempotency-key", "k1"), codes.OK)
 	wantEqual(t, "its retry", client.pay("42", "idempotency-key", "k1"), codes.OK)
-	wantEqual(t, "a second click", client.pay("42", "idempotency-key", "k2"), codes.AlreadyExists)
-	wantEqual(t, "another user who names the first", client.pay("42", "idempotency-key", "k1", "user", "bob", "user-id", "ada"), codes.AlreadyExists)
 	wantEqual(t, "an anonymous retry", client.pay("42", "idempotency-key", "k1", "user", ""), codes.Unauthenticated)
 	wantEqual(t, "a payment without a key", client.pay("43"), codes.InvalidArgument)
 	wantEqual(t, "a method without an order", client.list(), codes.OK)
 	wantEqual(t, "runs", runs.Load(), 1)
+
+	// A cooldown on the order would keep this retry from its receipt.
+	err := locks[1].ForceRelease(t.Context(), core.JoinKey("user:ada", "idempotency-key:k1"))
+	wantError(t, err, nil)
+	wantEqual(t, "a retry whose response was not stored", client.pay("42", "idempotency-key", "k1"), codes.OK)
+	wantEqual(t, "runs after it", runs.Load(), 2)
+
+	wantEqual(t, "a second click", client.pay("42", "idempotency-key", "k2"), codes.FailedPrecondition)
+	wantEqual(t, "another user who names the first", client.pay("42", "idempotency-key", "k1", "user", "bob", "user-id", "ada"), codes.FailedPrecondition)
+	wantEqual(t, "payments", queryNumber(t, `SELECT count(*) FROM payments`), 1)
 }
 
 func TestRPC_Streams(t *testing.T) {
@@ -115,36 +134,6 @@ func TestRPC_Streams(t *testing.T) {
 	wantEqual(t, "a second stream", client.addItem("42")(), codes.Aborted)
 	wantEqual(t, "the first stream", finishFirst(), codes.OK)
 	wantEqual(t, "a later stream", client.addItem("42")(), codes.OK)
-}
-
-//docs:block docs/rpc.md server.GracefulStop()
-
-// An open stream does not keep the engine from closing, and a payment under way is still stored.
-func TestRPC_Shutdown(t *testing.T) {
-	startPodsOnRedis(t)
-	server := grpc.NewServer(grpc.UnaryInterceptor(
-		grpclock.UnaryServerInterceptor(grpclock.Named("order", grpclock.Field("order.id")), grpclock.WithReplay(time.Hour),
-			grpclock.WithMethods("/shop.Orders/Pay"))))
-	client := serveGRPC(t, server)
-	client.addItem("7")
-	wantEqual(t, "a call after the stream has begun", client.list(), codes.OK)
-
-	closed := make(chan error)
-	work = func(ctx context.Context) error {
-		go func() { closed <- shutDownGRPC(server, locks[0], time.Millisecond) }()
-		select {
-		case <-ctx.Done(): // Close has begun, but the payment is too far along to stop
-			return nil
-		case <-time.After(time.Minute):
-			return errors.New("the engine was not closed")
-		}
-	}
-	wantEqual(t, "the payment", client.pay("42"), codes.OK)
-	wantError(t, <-closed, nil)
-
-	info, err := locks[1].Inspect(t.Context(), "order:42")
-	wantError(t, err, nil)
-	wantEqual(t, "the payment is stored", info.Completed, true)
 }
 
 func TestRPC_CallsBetweenServices(t *testing.T) {

@@ -1,0 +1,328 @@
+package docs
+
+import (
+	"context"
+	"database/sql"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/examples/tracing/otlptest"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
+	"github.com/latchkit/latchkit/pglock"
+	"github.com/latchkit/latchkit/sqllock"
+)
+
+// The keys of the two payments that are in flight at each shutdown, and that of the leader.
+const (
+	httpOrder     = "order:42"
+	httpSubmitted = `user\:ada:Idempotency-Key\:k1`
+	grpcOrder     = "order:7"
+	jobsKey       = "jobs"
+)
+
+// Payments in flight finish, their responses are stored, their locks are free and their spans are sent.
+func TestProduction_Shutdown(t *testing.T) {
+	t.Parallel()
+	for _, variant := range []string{"postgres", "redis"} {
+		t.Run(variant, func(t *testing.T) {
+			t.Parallel()
+			d := newDeployment(t, variant)
+			httpStatus, grpcCode := d.shutDownDuringPayments()
+			if httpStatus != http.StatusCreated || grpcCode != codes.OK {
+				t.Errorf("the payments in flight got %d and %v, want 201 and OK", httpStatus, grpcCode)
+			}
+			d.wantStoredAndReleased()
+			want := []string{"idempotency", "jobs", "order", "order", "unnamed"} // the last is the start-up check
+			if got := d.releaseSpans(); !slices.Equal(got, want) {
+				t.Errorf("the collector has the releases %q, want %q", got, want)
+			}
+
+			d.started.Clear()
+			d.start()
+			retry := postPayment(t, d.httpAddr, "42", "k1")
+			if _, ran := d.started.Load(httpOrder); retry != http.StatusCreated || ran {
+				t.Errorf("a retry on the next instance got %d, and the handler ran: %v; want the stored 201", retry, ran)
+			}
+		})
+	}
+}
+
+func TestProduction_ClosingTheEngineFirstFailsRequests(t *testing.T) {
+	t.Parallel()
+	httpStatus, grpcCode := newDeployment(t, "enginefirst").shutDownDuringPayments()
+	if httpStatus == http.StatusCreated || grpcCode == codes.OK {
+		t.Errorf("the payments in flight got %d and %v, want both to fail", httpStatus, grpcCode)
+	}
+}
+
+func TestProduction_StoppingTheTracerFirstLosesSpans(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, "tracerfirst")
+	d.shutDownDuringPayments()
+	if got := d.releaseSpans(); !slices.Equal(got, []string{"unnamed"}) {
+		t.Errorf("the collector has the releases %q, want only that of the start-up check", got)
+	}
+}
+
+// Open streams use up the time of both servers. Payments that finish after that are still stored.
+func TestProduction_ShutdownWithOpenStreams(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, "postgres")
+	service := d.start("DOC_GRACE=10ms")
+
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+d.httpAddr+"/stream", nil)
+	must(t, err)
+	stream, err := http.DefaultClient.Do(req)
+	must(t, err)
+	defer stream.Body.Close()
+	watch, err := grpc_health_v1.NewHealthClient(d.conn).Watch(t.Context(), new(grpc_health_v1.HealthCheckRequest))
+	must(t, err)
+	_, err = watch.Recv()
+	must(t, err)
+
+	results := d.beginPayments()
+	service.terminate(t)
+	service.wait(t)
+	results()
+	d.wantStoredAndReleased()
+}
+
+// The loop sweeps at its start, because an instance may not live for ten minutes.
+func TestProduction_Sweeps(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, "postgres")
+	d.exec(sqllock.Postgres.Schema())
+	d.exec(`INSERT INTO latchkit (id, expires) VALUES ('old', now() - interval '1 hour'), ('new', now() + interval '1 hour')`)
+
+	service := d.start()
+	testwait.Until(t, "the expired record alone to be swept", func() bool {
+		var left string
+		err := d.db.QueryRowContext(t.Context(), `SELECT string_agg(encode(id, 'escape'), ' ') FROM latchkit`).Scan(&left)
+		return err == nil && left == "new"
+	})
+
+	service.terminate(t)
+	service.wait(t)
+	if out := service.out.String(); out != "" {
+		t.Errorf("an idle service printed %q, want every step of its shutdown to succeed", out)
+	}
+}
+
+func TestProduction_StartUpCheck(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, "postgres")
+	d.exec(sqllock.Postgres.Schema())
+	d.exec(pglock.Schema())
+	d.exec(`CREATE ROLE shop LOGIN`)
+
+	for _, c := range []struct{ variant, setting, cause string }{
+		{"postgres", "DATABASE_URL=" + strings.Replace(d.url, "//postgres@", "//shop@", 1), "permission denied"},
+		{"redis", "DOC_REDIS=127.0.0.1" + freePort(t), "connection refused"},
+	} {
+		program := buildProduction(t)
+		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
+		cmd := exec.CommandContext(ctx, program, c.variant)
+		cmd.Env = append(append(os.Environ(), d.env...), c.setting)
+		out, err := cmd.CombinedOutput()
+		cancel()
+		if err == nil || !regexp.MustCompile("check the locks at start-up: .*"+c.cause).Match(out) {
+			t.Errorf("%s: the service ended with %v and printed %q, want a failed check with %q", c.variant, err, out, c.cause)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func productionBlock(t *testing.T, text string) block {
+	t.Helper()
+	b, err := findBlock("docs/production.md", text)
+	must(t, err)
+	return b
+}
+
+// buildProduction builds the page's program for each backend, and in two wrong orders.
+func buildProduction(t *testing.T) string {
+	t.Helper()
+	service, _, err := splice("service.go", readText(t, "tests/docs/testdata/production/service.go"))
+	must(t, err)
+
+	replace := func(text, pattern, replacement string) string {
+		found := regexp.MustCompile(pattern)
+		if !found.MatchString(text) {
+			t.Fatalf("nothing in the program matches %s", pattern)
+		}
+		return found.ReplaceAllString(text, replacement)
+	}
+	onPostgres := productionBlock(t, "func main()").text
+	onRedis := replace(onPostgres, `(// The backend\.\n)(.+\n){4}`, "${1}"+productionBlock(t, "core.Redis(").text)
+	onRedis = replace(onRedis, module+"/pglock", "github.com/redis/go-redis/v9")
+	stopFirst := func(step string) string {
+		return replace(onPostgres, `(?s)(\t// 1\. .*)(\tstop\("`+step+`"[^\n]*\n)`, "$2$1")
+	}
+
+	toTest := strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen", `":9090"`, "docGRPC",
+		"15*time.Second", "grace(15*time.Second)")
+	variants := map[string]map[string]string{}
+	for name, main := range map[string]string{
+		"postgres": onPostgres, "redis": onRedis, "enginefirst": stopFirst("the engine"), "tracerfirst": stopFirst("the tracer"),
+	} {
+		variants[name] = map[string]string{"main.go": toTest.Replace(main), "service.go": service}
+	}
+	return buildVariants(t, "production", variants)
+}
+
+// A deployment is the servers around the program.
+type deployment struct {
+	t                  *testing.T
+	variant            string
+	env                []string
+	httpAddr, grpcAddr string
+	conn               *grpc.ClientConn
+
+	url       string
+	db        *sql.DB
+	locks     *core.Locks // another engine on the program's backend
+	collector *otlptest.Receiver
+
+	started sync.Map      // the keys whose work has begun
+	finish  chan struct{} // closing it ends the work of the payments
+}
+
+func newDeployment(t *testing.T, variant string) *deployment {
+	t.Helper()
+	d := &deployment{
+		t: t, variant: variant, httpAddr: "127.0.0.1" + freePort(t), grpcAddr: "127.0.0.1" + freePort(t),
+		url: startPostgres(t), collector: otlptest.Start(t), finish: make(chan struct{}),
+	}
+	work := httptest.NewServer(http.HandlerFunc(d.serveWork))
+	t.Cleanup(work.Close)
+	d.env = []string{
+		"DATABASE_URL=" + d.url, "OTEL_EXPORTER_OTLP_ENDPOINT=http://" + d.collector.Addr,
+		"DOC_LISTEN=" + d.httpAddr, "DOC_GRPC=" + d.grpcAddr, "DOC_WORK=" + work.URL,
+	}
+
+	var err error
+	d.db, err = sql.Open("pgx", d.url)
+	must(t, err)
+	t.Cleanup(func() { _ = d.db.Close() })
+	d.conn, err = grpc.NewClient(d.grpcAddr, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	must(t, err)
+	t.Cleanup(func() { _ = d.conn.Close() })
+
+	if variant == "redis" {
+		addr := redistest.Start(t).Addr()
+		d.env, d.locks = append(d.env, "DOC_REDIS="+addr), newShopLocks(t, addr)
+		return d
+	}
+	d.locks, err = core.New(pglock.Backend("pgx", d.url), core.WithPrefix("shop:lock:"))
+	must(t, err)
+	t.Cleanup(func() { _ = d.locks.Close(context.Background()) })
+	return d
+}
+
+// serveWork is the other end of the program's function work. A job runs until it is canceled.
+func (d *deployment) serveWork(_ http.ResponseWriter, r *http.Request) {
+	key, finish := strings.TrimPrefix(r.URL.Path, "/"), d.finish
+	if key == jobsKey {
+		finish = nil
+	}
+	d.started.Store(key, true)
+	select {
+	case <-finish:
+	case <-r.Context().Done():
+	}
+}
+
+func (d *deployment) exec(statement string) {
+	d.t.Helper()
+	_, err := d.db.ExecContext(d.t.Context(), statement)
+	must(d.t, err)
+}
+
+func (d *deployment) start(env ...string) process {
+	d.t.Helper()
+	return startService(d.t, d.httpAddr, exec.Command(buildProduction(d.t), d.variant), append(env, d.env...)...)
+}
+
+// beginPayments returns when a payment over HTTP, one over gRPC and the job are running.
+func (d *deployment) beginPayments() (results func() (int, codes.Code)) {
+	httpStatus, grpcCode := make(chan int, 1), make(chan codes.Code, 1)
+	go func() { httpStatus <- postPayment(d.t, d.httpAddr, "42", "k1") }()
+	go func() {
+		ctx := metadata.AppendToOutgoingContext(d.t.Context(), "order", "7")
+		grpcCode <- status.Code(d.conn.Invoke(ctx, "/shop.Orders/Pay", new(emptypb.Empty), new(emptypb.Empty)))
+	}()
+
+	for _, key := range []string{httpOrder, grpcOrder, jobsKey} {
+		testwait.Until(d.t, "the work under "+key, func() bool { _, ok := d.started.Load(key); return ok })
+	}
+	return func() (int, codes.Code) { return <-httpStatus, <-grpcCode }
+}
+
+// shutDownDuringPayments runs an instance, and lets its payments finish only after it has stopped listening.
+func (d *deployment) shutDownDuringPayments() (int, codes.Code) {
+	service := d.start()
+	results := d.beginPayments()
+	service.terminate(d.t)
+	for _, addr := range []string{d.httpAddr, d.grpcAddr} {
+		testwait.Until(d.t, addr+" to refuse connections", func() bool {
+			conn, err := net.Dial("tcp", addr)
+			if err == nil {
+				_ = conn.Close()
+			}
+			return err != nil
+		})
+	}
+
+	close(d.finish)
+	service.wait(d.t)
+	return results()
+}
+
+func (d *deployment) wantStoredAndReleased() {
+	d.t.Helper()
+	for key, isStored := range map[string]bool{httpSubmitted: true, grpcOrder: true, httpOrder: false, jobsKey: false} {
+		info, err := d.locks.Inspect(d.t.Context(), key)
+		must(d.t, err)
+		if info.Completed != isStored || !isStored && info.Held {
+			d.t.Errorf("%s is %+v after the shutdown, want it stored: %v, and otherwise free", key, info, isStored)
+		}
+	}
+}
+
+// releaseSpans returns the sorted names of the locks whose release has reached the collector.
+func (d *deployment) releaseSpans() (names []string) {
+	for _, span := range d.collector.Spans("lock.release") {
+		for _, attribute := range span.Attributes {
+			if attribute.Key == "latchkit.name" {
+				names = append(names, attribute.Value.GetStringValue())
+			}
+		}
+	}
+	slices.Sort(names)
+	return names
+}

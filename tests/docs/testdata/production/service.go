@@ -1,0 +1,86 @@
+// The reader's part of the program in docs/production.md. Its routes are those of docs/echo.md.
+package main
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"net/http"
+	"os"
+	"time"
+
+	"github.com/labstack/echo/v4"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/health"
+	"google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/grpclock"
+)
+
+var docRedis, docListen, docGRPC = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN"), os.Getenv("DOC_GRPC")
+
+// grace lets a test shorten the time for requests in flight.
+func grace(documented time.Duration) time.Duration {
+	short, _ := time.ParseDuration(os.Getenv("DOC_GRACE"))
+	return cmp.Or(short, documented)
+}
+
+// work reports its key to the test, and lasts until the test responds or ctx ends.
+func work(ctx context.Context) error {
+	lease, _ := core.FromContext(ctx)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, os.Getenv("DOC_WORK")+"/"+lease.Key(), nil)
+	if err != nil {
+		return err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	switch {
+	case err == nil:
+		return resp.Body.Close()
+	case os.Getenv("DOC_GRACE") != "": // the work was too far along to stop, and takes a little longer
+		time.Sleep(200 * time.Millisecond)
+		return nil
+	default:
+		return err
+	}
+}
+
+func runJobs(ctx context.Context) error { return cmp.Or(work(ctx), ctx.Err()) }
+
+func newRouter(*sql.DB) http.Handler {
+	e := echo.New()
+	auth := func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c echo.Context) error {
+			c.Set("userID", "ada")
+			return next(c)
+		}
+	}
+	//docs:block docs/echo.md as set by auth
+	//docs:block docs/echo.md work(c.Request().Context())
+	//docs:block docs/echo.md e.HTTPErrorHandler
+	e.GET("/stream", func(c echo.Context) error {
+		c.Response().Flush()
+		<-c.Request().Context().Done()
+		return nil
+	})
+	return e
+}
+
+// newGRPCServer has the method Pay, which locks the order in its metadata, and the health service for
+// its stream.
+func newGRPCServer(*sql.DB) *grpc.Server {
+	const method = "/shop.Orders/Pay"
+	order := grpclock.Named("order", grpclock.Metadata("order"))
+	server := grpc.NewServer(grpc.UnaryInterceptor(
+		grpclock.UnaryServerInterceptor(order, grpclock.WithMethods(method), grpclock.WithReplay(time.Hour))))
+
+	pay := func(_ any, ctx context.Context, _ func(any) error, intercept grpc.UnaryServerInterceptor) (any, error) {
+		return intercept(ctx, new(emptypb.Empty), &grpc.UnaryServerInfo{FullMethod: method}, func(ctx context.Context, req any) (any, error) {
+			return req, work(ctx)
+		})
+	}
+	server.RegisterService(&grpc.ServiceDesc{ServiceName: "shop.Orders", Methods: []grpc.MethodDesc{{MethodName: "Pay", Handler: pay}}}, nil)
+	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
+	return server
+}
