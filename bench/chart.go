@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// panel is one comparison in the README's chart.
+// panel is one comparison in the chart of docs/performance.md.
 type panel struct {
 	scenario, label string // as in bench.txt
 	unit            string

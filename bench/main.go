@@ -56,7 +56,7 @@ func main() {
 	flag.IntVar(&opts.Rounds, "rounds", 5, "how often each measurement is repeated")
 	flag.StringVar(&opts.ProfileDir, "profile", "", "`folder` for a CPU profile of each measurement's last round")
 	results := flag.String("results", "results", "`folder` for table.txt, bench.txt and the chart")
-	page := flag.String("page", "../docs/performance.md", "Markdown `file` whose tables are replaced; none if empty")
+	pages := flag.String("page", defaultPages, "comma-separated Markdown `files` whose tables are replaced; none if empty")
 	draw := flag.Bool("draw", false, "only draw the chart again from bench.txt")
 	role := flag.String("role", "", "internal: the role of a child process")
 	flag.Parse()
@@ -68,7 +68,7 @@ func main() {
 	case *draw:
 		err = drawCharts(*results)
 	default:
-		err = runAll(*only, opts, output{dir: *results, page: *page})
+		err = runAll(*only, opts, newOutput(*results, *pages))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)

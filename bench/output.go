@@ -9,13 +9,21 @@ import (
 	"strings"
 )
 
+// defaultPages show the results. A scenario's tables go to the page that has its markers.
+const defaultPages = "../docs/performance.md,README.md"
+
 // output is where results go.
 type output struct {
-	dir  string
-	page string // none if empty
+	dir   string
+	pages []string
 }
 
-// publish prints a report, and replaces its section in the page and the result files.
+// newOutput returns the output for a folder and a comma-separated list of pages, which may be empty.
+func newOutput(dir, pages string) output {
+	return output{dir: dir, pages: strings.FieldsFunc(pages, func(r rune) bool { return r == ',' })}
+}
+
+// publish prints a report, and replaces its section in the pages and the result files.
 func (o output) publish(name string, r report) error {
 	fmt.Printf("== %s\n\n%s", name, r.Tables)
 
@@ -26,10 +34,14 @@ func (o output) publish(name string, r report) error {
 		updateFile(filepath.Join(o.dir, "table.txt"), name, r.Tables+r.Details, true),
 		updateFile(filepath.Join(o.dir, "bench.txt"), name, r.Samples, r.Samples != ""),
 	)
-	if err != nil || o.page == "" {
+	if err != nil {
 		return err
 	}
-	return updateFile(o.page, name, r.Tables, false)
+
+	for _, page := range o.pages {
+		err = errors.Join(err, updateFile(page, name, r.Tables, false))
+	}
+	return err
 }
 
 // publishMachine publishes the description of the machine. A partial run leaves the earlier one,

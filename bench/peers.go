@@ -51,7 +51,7 @@ type setup struct {
 	waits      bool // a held lock is waited for until the context ends
 }
 
-// open sets a library up as docs/performance.md describes.
+// open sets a library up as README.md describes.
 func (s setup) open(name string) locker {
 	switch name {
 	case latchkitName:

@@ -34,21 +34,58 @@ func TestChart_MatchesTheResults(t *testing.T) {
 	}
 }
 
-func TestPage_MatchesTheResults(t *testing.T) {
-	page, table := readFile(t, "../docs/performance.md"), readFile(t, "results/table.txt")
+func TestPages_MatchTheResults(t *testing.T) {
+	table, pages := readFile(t, "results/table.txt"), newOutput("", defaultPages).pages
 	selected, _ := selectScenarios("")
 	for _, s := range append(selected, scenario{name: "machine"}) {
-		_, shown, _, _ := cutSection(page, s.name)
 		_, measured, _, _ := cutSection(table, s.name)
-		switch {
-		case measured == "":
+		if measured == "" {
 			t.Errorf("table.txt has no section %q", s.name)
-		case s.offPage:
-			if shown != "" || !strings.Contains(page, "| `"+s.name+"` |") {
-				t.Errorf("the page must list %q among the other scenarios, without its tables", s.name)
+		}
+
+		var shownIn []string
+		for _, page := range pages {
+			_, shown, _, found := cutSection(readFile(t, page), s.name)
+			if !found {
+				continue
 			}
-		case shown == "" || !strings.HasPrefix(measured, shown):
-			t.Errorf("the page's section %q is missing or differs from table.txt", s.name)
+			shownIn = append(shownIn, page)
+			if shown == "" || !strings.HasPrefix(measured, shown) {
+				t.Errorf("the section %q of %s is empty or differs from table.txt", s.name, page)
+			}
+		}
+
+		want := 1
+		switch {
+		case s.name == "machine":
+			want = len(pages)
+		case s.offPage:
+			want = 0
+			if !strings.Contains(readFile(t, "README.md"), "| `"+s.name+"` |") {
+				t.Errorf("README.md does not list %q among the other scenarios", s.name)
+			}
+		}
+		if len(shownIn) != want {
+			t.Errorf("the section %q is in %v, want it in %d of the pages", s.name, shownIn, want)
+		}
+	}
+}
+
+func TestPublish_WritesEachSectionToItsPage(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"a", "b"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(section(name, "old")), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	out := newOutput(dir, filepath.Join(dir, "a")+","+filepath.Join(dir, "b"))
+	if err := errors.Join(out.publish("a", report{Tables: "new a"}), out.publish("b", report{Tables: "new b"})); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"a", "b"} {
+		if got, want := readFile(t, filepath.Join(dir, name)), section(name, "new "+name); got != want {
+			t.Errorf("page %s has %q, want %q", name, got, want)
 		}
 	}
 }

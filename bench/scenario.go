@@ -23,7 +23,7 @@ type bench struct {
 
 // report is the output of one scenario.
 type report struct {
-	Tables  string // Markdown, for the page
+	Tables  string // Markdown, for a page
 	Details string // the counts behind the tables, for table.txt
 	Samples string // one line for each sample, for benchstat and the chart
 }
