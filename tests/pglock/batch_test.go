@@ -61,7 +61,7 @@ func wantStoredResult(err error, i int) error {
 	var busy *core.NotAcquiredError
 	want := resultOf(i)
 	if !errors.As(err, &busy) || !busy.Completed || string(busy.Result) != string(want) || (busy.Result == nil) != (want == nil) {
-		return fmt.Errorf("got %#v, want a completion with the result %q", err, want)
+		return fmt.Errorf("got error %w and %#v, want a completion with the result %q", err, busy, want)
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func TestSharedStatement_Claims(t *testing.T) {
 			case i%3 == 0 && (err != nil || grant.Fence != h.Fence):
 				return fmt.Errorf("got %+v and error %w, want the fencing token %d", grant, err, h.Fence)
 			case i%3 == 1 && (!errors.As(err, &busy) || busy.Completed || busy.Fingerprint != h.Fingerprint):
-				return fmt.Errorf("got %#v, want a holder with the fingerprint %q", err, h.Fingerprint)
+				return fmt.Errorf("got error %w and %#v, want a holder with the fingerprint %q", err, busy, h.Fingerprint)
 			case i%3 == 2:
 				return wantStoredResult(err, i)
 			}
