@@ -15,8 +15,6 @@ import (
 	"os"
 	"path/filepath"
 
-	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver pgx
-
 	"github.com/latchkit/latchkit/examples/embedded"
 	"github.com/latchkit/latchkit/examples/internal/demo"
 )

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"fmt"
 
+	_ "github.com/jackc/pgx/v5/stdlib" // registers the driver pgx
+
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/sqllock"
 )
