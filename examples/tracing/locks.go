@@ -14,7 +14,9 @@ import (
 func openLocks(redisAddr string, tp trace.TracerProvider) (*core.Locks, func(), error) {
 	// Before go-redis 9.24, hooks see the commands of locks only with the last two options.
 	rdb := redis.NewClient(&redis.Options{Addr: redisAddr, DialerRetries: 1, ContextTimeoutEnabled: true, MaxRetries: -1})
-	if err := redisotel.InstrumentTracing(rdb, redisotel.WithTracerProvider(tp), redisotel.WithCallerEnabled(false)); err != nil {
+	err := redisotel.InstrumentTracing(rdb, redisotel.WithTracerProvider(tp), redisotel.WithCallerEnabled(false),
+		redisotel.WithDBStatement(false)) // a statement shows the key
+	if err != nil {
 		return nil, nil, err
 	}
 

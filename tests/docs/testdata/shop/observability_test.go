@@ -146,6 +146,38 @@ func TestTracingSetup_OneTraceAcrossServices(t *testing.T) {
 	}
 }
 
+func TestTracingSetup_NoSpanShowsTheKey(t *testing.T) {
+	for framework, newShop := range tracedShops {
+		t.Run(framework, func(t *testing.T) {
+			receiver, server := startCollector(t), redistest.Start(t)
+			rdb := server.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
+
+			wantError(t, runTraced(t.Context(), rdb, func(locks *core.Locks) {
+				var shop http.Handler
+				pay := func(body string) int {
+					return send(t.Context(), shop, "/orders/42/pay", body, "User", "secret-user", "Idempotency-Key", "secret-key").Code
+				}
+				shop = newShop(locks, func(context.Context, string) int {
+					wantEqual(t, "a duplicate", pay("cents=1"), http.StatusConflict)
+					wantEqual(t, "another request with the key", pay("cents=2"), http.StatusUnprocessableEntity)
+					return http.StatusBadGateway
+				})
+				wantEqual(t, "the first request", pay("cents=1"), http.StatusBadGateway)
+
+				server.Kill()
+				wantEqual(t, "a request in an outage", pay("cents=1"), http.StatusServiceUnavailable)
+			}), nil)
+
+			wantEqual(t, "acquire spans", len(receiver.Spans("lock.acquire")), 4)
+			for _, span := range receiver.Spans("") {
+				if text := span.String(); strings.Contains(text, "secret") {
+					t.Errorf("the span is %s, want one without the user and the idempotency key", text)
+				}
+			}
+		})
+	}
+}
+
 // describeAcquires returns a line for each lock.acquire, sorted.
 func describeAcquires(receiver *otlptest.Receiver) string {
 	var lines []string
