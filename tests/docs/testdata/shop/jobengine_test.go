@@ -15,7 +15,7 @@ import (
 
 // The locks of the second engine have a name that the alert filter of the observability guide excludes.
 func TestJobs_SecondEngine(t *testing.T) {
-	reader, rdb := sdkmetric.NewManualReader(), redistest.Start(t).Client()
+	reader, backend := sdkmetric.NewManualReader(), core.Redis(redistest.Start(t).Client())
 	tracer := otellock.New(otellock.WithMetricsByName(), otellock.WithMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))))
 	//docs:block docs/jobs.md jobLocks, err :=
 	wantError(t, err, nil)
