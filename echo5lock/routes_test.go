@@ -19,14 +19,14 @@ func TestRoutes_ByInPre(t *testing.T) {
 	e.Pre(echo5lock.By(echo5lock.Query("q"), withKeyRecorder(&key)))
 	e.POST("/o/:id", ok)
 	if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusOK || key != "q:7" {
-		t.Errorf("%d, key %q", w.Code, key)
+		t.Errorf("got %d and the key %q, want 200 and q:7", w.Code, key)
 	}
 	key = ""
 	if w := adaptertest.Post(e, "/nowhere", ""); w.Code != http.StatusNotFound || key != "" {
-		t.Errorf("no route: %d, key %q", w.Code, key)
+		t.Errorf("no route: got %d and the key %q, want 404 and no key", w.Code, key)
 	}
 	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusBadRequest {
-		t.Errorf("no key: %d", w.Code)
+		t.Errorf("no key: got %d, want 400", w.Code)
 	}
 
 	for _, middleware := range []echo.MiddlewareFunc{
@@ -37,7 +37,7 @@ func TestRoutes_ByInPre(t *testing.T) {
 		e.Pre(middleware)
 		e.POST("/o/:id", ok)
 		if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusInternalServerError {
-			t.Errorf("a mistake of the program: %d", w.Code)
+			t.Errorf("a mistake of the program: got %d, want 500", w.Code)
 		}
 	}
 }
@@ -75,13 +75,13 @@ func TestRoutes_WildcardsAndHosts(t *testing.T) {
 	for method, status := range map[string]int{http.MethodOptions: 204, http.MethodGet: 405} {
 		key = ""
 		if w := adaptertest.Send(e, method, "/o/1", ""); w.Code != status || key != "" {
-			t.Errorf("%s: %d, key %q", method, w.Code, key)
+			t.Errorf("%s: got %d and the key %q, want %d and no key", method, w.Code, key, status)
 		}
 	}
 	e.RouteNotFound("/*", func(c *echo.Context) error { return c.NoContent(http.StatusGone) })
 	key = ""
 	if w := adaptertest.Post(e, "/nowhere", ""); w.Code != http.StatusGone || key != "" {
-		t.Errorf("a page for what is not found: %d, key %q", w.Code, key)
+		t.Errorf("a page for what is not found: got %d and the key %q, want 410 and no key", w.Code, key)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestRoutes_AnyIsOneOperation(t *testing.T) {
 			again = adaptertest.Send(e, "PAY", "/orders/42/pay", "").Code
 		}
 		if first != http.StatusOK || again != http.StatusConflict || paid != 1 {
-			t.Errorf("%s: %d and %d, paid %d times", name, first, again, paid)
+			t.Errorf("%s: got %d and %d after %d payments, want 200 and 409 after 1", name, first, again, paid)
 		}
 	}
 }

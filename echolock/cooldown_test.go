@@ -43,6 +43,6 @@ func TestCooldown_RewrittenPath(t *testing.T) {
 		t.Errorf("the first request got %d, want 200", w.Code)
 	}
 	if w := adaptertest.Post(mux, "/api/o/1", ""); w.Code != http.StatusConflict {
-		t.Errorf("once more by another name: %d", w.Code)
+		t.Errorf("once more by another name: got %d, want 409", w.Code)
 	}
 }

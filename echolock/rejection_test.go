@@ -34,7 +34,7 @@ func TestRejection_CustomErrorHandler(t *testing.T) {
 	var held *core.NotAcquiredError
 	var refusal *httplock.Refusal
 	if !errors.As(got, &held) || !errors.As(got, &refusal) || held.Key != "id:1" {
-		t.Errorf("the handler saw %v", got)
+		t.Errorf("the error handler got %v, want a Refusal and a NotAcquiredError for id:1", got)
 	}
 	if w.Code != http.StatusConflict || w.Header().Get("Retry-After") != "1" ||
 		!strings.Contains(w.Header().Get("Content-Type"), "html") || !strings.Contains(w.Body.String(), refusal.Title) {

@@ -28,7 +28,7 @@ func TestReplay_AcceptedError(t *testing.T) {
 			echolock.WithSuccess(func(_ echo.Context, err error) bool { return errors.Is(err, declined) })))
 	for range 2 {
 		if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusPaymentRequired || w.Body.String() != "<p>declined" || runs != 1 {
-			t.Errorf("%d %s, %d runs", w.Code, w.Body, runs)
+			t.Errorf("got %d %s after %d runs, want 402 <p>declined after 1", w.Code, w.Body, runs)
 		}
 	}
 }

@@ -18,14 +18,14 @@ func TestRoutes_ByInPre(t *testing.T) {
 	e.Pre(echolock.By(echolock.Query("q"), withKeyRecorder(&key)))
 	e.POST("/o/:id", ok)
 	if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusOK || key != "q:7" {
-		t.Errorf("%d, key %q", w.Code, key)
+		t.Errorf("got %d and the key %q, want 200 and q:7", w.Code, key)
 	}
 	key = ""
 	if w := adaptertest.Post(e, "/nowhere", ""); w.Code != http.StatusNotFound || key != "" {
-		t.Errorf("no route: %d, key %q", w.Code, key)
+		t.Errorf("no route: got %d and the key %q, want 404 and no key", w.Code, key)
 	}
 	if w := adaptertest.Post(e, "/o/1", ""); w.Code != http.StatusBadRequest {
-		t.Errorf("no key: %d", w.Code)
+		t.Errorf("no key: got %d, want 400", w.Code)
 	}
 
 	for _, middleware := range []echo.MiddlewareFunc{
@@ -36,7 +36,7 @@ func TestRoutes_ByInPre(t *testing.T) {
 		e.Pre(middleware)
 		e.POST("/o/:id", ok)
 		if w := adaptertest.Post(e, "/o/1?q=7", ""); w.Code != http.StatusInternalServerError {
-			t.Errorf("a mistake of the program: %d", w.Code)
+			t.Errorf("a mistake of the program: got %d, want 500", w.Code)
 		}
 	}
 }
@@ -74,7 +74,7 @@ func TestRoutes_WildcardsAndHosts(t *testing.T) {
 
 	e.Router().Add(http.MethodPost, "/past/:id", echolock.ByParam("id", withKeyRecorder(&key))(ok)) // in no list of routes
 	if w := adaptertest.Post(e, "/past/7", ""); w.Code != http.StatusOK || key != "id:7" {
-		t.Errorf("a route of the router: %d, key %q", w.Code, key)
+		t.Errorf("a route of the router: got %d and the key %q, want 200 and id:7", w.Code, key)
 	}
 
 	e = echo.New()
@@ -84,7 +84,7 @@ func TestRoutes_WildcardsAndHosts(t *testing.T) {
 	for method, status := range map[string]int{http.MethodOptions: 204, http.MethodGet: 405} {
 		key = ""
 		if w := adaptertest.Send(e, method, "/o/1", ""); w.Code != status && w.Code != http.StatusGone || key != "" {
-			t.Errorf("%s: %d, key %q", method, w.Code, key)
+			t.Errorf("%s: got %d and the key %q, want %d or 410, and no key", method, w.Code, key, status)
 		}
 	}
 }

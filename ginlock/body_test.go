@@ -46,7 +46,7 @@ func TestBody_CacheReplaced(t *testing.T) {
 		var got struct{ ID int }
 		err := c.ShouldBindBodyWith(&got, binding.JSON)
 		if lease, _ := ginlock.Lease(c); err != nil || got.ID != 8 || lease.Key() != "id:8" {
-			t.Errorf("the handler reads %+v, %v, under the key %q", got, err, lease.Key())
+			t.Errorf("the handler reads %+v, %v, under the key %q; want the ID 8 under id:8", got, err, lease.Key())
 		}
 	})
 	if w := adaptertest.Post(engine, "/o/1", `{"id":7}`); w.Code != http.StatusOK {

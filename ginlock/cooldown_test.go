@@ -26,7 +26,7 @@ func TestCooldown_PendingError(t *testing.T) {
 		})
 		adaptertest.Post(engine, "/o/1", "")
 		if again := adaptertest.Post(engine, "/o/1", ""); writes != (again.Code == http.StatusConflict) {
-			t.Errorf("written %v: the next gets %d", writes, again.Code)
+			t.Errorf("written %v: the next request got %d, want 409 exactly if a response was written", writes, again.Code)
 		}
 	}
 }

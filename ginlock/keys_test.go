@@ -31,11 +31,12 @@ func TestKeys_BodyBytesKey(t *testing.T) {
 			lease, _ := ginlock.Lease(c)
 			var first, second order
 			if err := c.ShouldBindBodyWith(&first, binding.JSON); err != nil || first.Note != "x" {
-				t.Errorf("ShouldBindBodyWith: %+v, %v", first, err)
+				t.Errorf("ShouldBindBodyWith gave %+v, %v; want the note x", first, err)
 			}
 			err := c.ShouldBindJSON(&second) // gin reads a body once, if nobody gives it back
 			if (err == nil) != boundBefore || boundBefore && second != first || lease.Key() != "id:7" {
-				t.Errorf("ShouldBindJSON: %+v, %v; key %q", second, err, lease.Key())
+				t.Errorf("ShouldBindJSON gave %+v, %v under the key %q; want id:7, and %+v if the body was bound before (%v), or else an error",
+					second, err, lease.Key(), first, boundBefore)
 			}
 		})
 		if w := adaptertest.Post(engine, "/o", body); w.Code != http.StatusOK {

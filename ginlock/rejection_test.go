@@ -20,7 +20,7 @@ func TestRejection_ErrorMiddleware(t *testing.T) {
 		c.Next()
 		var refusal *httplock.Refusal
 		if len(c.Errors) > 0 && !errors.As(c.Errors.Last(), &refusal) || (len(c.Errors) > 0) != (c.Writer.Status() >= 500) {
-			t.Errorf("%d: c.Errors has %v", c.Writer.Status(), c.Errors)
+			t.Errorf("status %d: c.Errors has %v, want a Refusal last for a server error, and nothing otherwise", c.Writer.Status(), c.Errors)
 		}
 		if len(c.Errors) > 0 && !c.Writer.Written() {
 			c.JSON(-1, gin.H{"mine": true})
@@ -48,7 +48,7 @@ func TestRejection_ErrorHandlerIsAborted(t *testing.T) {
 	engine := gin.New()
 	engine.POST("/o/:id", ginlock.ByParam("id", withRefusingLocker(core.ErrUnavailable), ginlock.WithErrorHandler(func(c *gin.Context, err error) {
 		if !c.IsAborted() || !errors.Is(err, core.ErrUnavailable) {
-			t.Errorf("aborted %v, %v", c.IsAborted(), err)
+			t.Errorf("the error handler has aborted %v and the error %v, want true and ErrUnavailable", c.IsAborted(), err)
 		}
 		c.String(-1, "mine")
 	})), func(*gin.Context) { t.Error("the handler has run") })

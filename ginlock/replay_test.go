@@ -116,7 +116,7 @@ func TestReplay_HeaderBehindBufferingWriter(t *testing.T) {
 	for _, response := range []string{"the first", "the same again"} {
 		w := adaptertest.Post(engine, "/o/1", "")
 		if tag := w.Result().Header.Get("ETag"); w.Code != http.StatusCreated || tag != `"x"` || w.Body.String() != "x" {
-			t.Errorf("%s: %d %s, ETag %s", response, w.Code, w.Body, tag)
+			t.Errorf("%s: got %d %s with the ETag %s, want 201 x with \"x\"", response, w.Code, w.Body, tag)
 		}
 	}
 }

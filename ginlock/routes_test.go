@@ -73,7 +73,7 @@ func TestRoutes_NoRoutePasses(t *testing.T) {
 			engine.Use(lock)
 			engine.NoRoute(func(c *gin.Context) {
 				if body, err := c.GetRawData(); string(body) != "book" {
-					t.Errorf("the handler reads %q, %v", body, err)
+					t.Errorf("the handler reads %q, %v; want book", body, err)
 				}
 			}, numberOrders())
 			wantResponses(t, engine, "book", "201 order 1", "201 order 2")
@@ -92,7 +92,7 @@ func TestRoutes_NoRouteLogsTheKeyFunctionsError(t *testing.T) {
 
 	engine.ServeHTTP(httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/", nil))
 	if logged.String() != "" {
-		t.Errorf("a request without the header logged:\n%s", logged)
+		t.Errorf("a request without the header logged %q, want nothing", logged)
 	}
 
 	postWithKey(engine, "book")

@@ -99,7 +99,7 @@ func TestSuccess_BodyLimiterResponds(t *testing.T) {
 
 				adaptertest.Post(engine, "/1", "more than ten bytes")
 				if w := adaptertest.Post(engine, "/1", "less"); w.Body.String() != "paid" {
-					t.Errorf("the corrected request got %d %s", w.Code, w.Body)
+					t.Errorf("the corrected request got %d %s, want the body paid", w.Code, w.Body)
 				}
 			})
 		})

@@ -34,7 +34,7 @@ func TestChain_PanicReachesRecovery(t *testing.T) {
 		err := s.call(context.Background(), methodPay, order("42"))
 		wantStatus(t, err, codes.DataLoss, "")
 		if status.Convert(err).Message() != "bug" {
-			t.Errorf("the recovery saw %v", err)
+			t.Errorf("the recovery saw %v, want the message bug", err)
 		}
 		wantStatus(t, waitForEnd(s.openFollow(context.Background(), order("42"))), codes.DataLoss, "")
 	}
@@ -143,7 +143,7 @@ func TestBuiltinServices_AreNotLocked(t *testing.T) {
 				t.Errorf("channelz: %v", err)
 			}
 			if log.String() != "" {
-				t.Errorf("log: %s", log)
+				t.Errorf("the log is %q, want nothing", log)
 			}
 		})
 	}
@@ -163,6 +163,6 @@ func TestBuiltinServices_IgnoreKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if held := locks.Leases(); len(held) > 0 {
-		t.Errorf("%q is locked", held[0].Key)
+		t.Errorf("%q is locked, want no lease", held[0].Key)
 	}
 }

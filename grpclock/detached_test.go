@@ -46,7 +46,7 @@ func TestDetached_OutlivesClientTimeout(t *testing.T) {
 					started.Store(true)
 					waitForClientToLeave(ctx)
 					if deadline, ok := ctx.Deadline(); ok {
-						t.Errorf("the handler has the deadline %v", deadline)
+						t.Errorf("the handler has the deadline %v, want none", deadline)
 					}
 					results <- ctx.Err()
 					return nil

@@ -57,7 +57,7 @@ func TestKeys_Field(t *testing.T) {
 					t.Fatalf("got %q, %v; want %q", got, err, want)
 				}
 				if err != nil && !errors.Is(err, core.ErrInvalidKey) {
-					t.Fatalf("%v is not ErrInvalidKey", err)
+					t.Fatalf("got the error %v, want ErrInvalidKey", err)
 				}
 			})
 		}
@@ -79,7 +79,7 @@ func TestKeys_FieldGeneratedMessages(t *testing.T) {
 		}
 	}
 	if key, err := grpclock.Field("value")(context.Background(), (*wrapperspb.StringValue)(nil)); !errors.Is(err, core.ErrInvalidKey) {
-		t.Errorf("nil message: got %q, %v", key, err)
+		t.Errorf("nil message: got %q, %v; want ErrInvalidKey", key, err)
 	}
 }
 
@@ -94,10 +94,10 @@ func (*legacy) ProtoMessage()    {}
 
 func TestKeys_FieldLegacyMessages(t *testing.T) {
 	if got, err := grpclock.Field("id")(context.Background(), &legacy{ID: proto.String("42")}); got != "id:42" {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("got %q, %v; want id:42", got, err)
 	}
 	if got, err := grpclock.Field("id")(context.Background(), &legacy{}); !errors.Is(err, core.ErrInvalidKey) {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("an unset field: got %q, %v; want ErrInvalidKey", got, err)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestKeys_FieldLegacyMessages(t *testing.T) {
 func TestKeys_FieldOtherRequestType(t *testing.T) {
 	_, err := grpclock.Field("order.id")(context.Background(), &grpc_testing.Empty{})
 	if err == nil || !strings.Contains(err.Error(), "WithMethods") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error that mentions WithMethods", err)
 	}
 }
 
@@ -118,7 +118,7 @@ func TestKeys_FieldInvalidPath(t *testing.T) {
 		}
 	}
 	if _, err := grpclock.Field("id")(context.Background(), "no message"); err == nil || errors.Is(err, core.ErrInvalidKey) {
-		t.Errorf("no message: got %v", err)
+		t.Errorf("no message: got %v, want an error other than ErrInvalidKey", err)
 	}
 }
 

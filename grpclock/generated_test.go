@@ -21,7 +21,7 @@ type generated struct {
 
 func (g generated) underLease(ctx context.Context) {
 	if lease, ok := core.FromContext(ctx); !ok || lease.Key() != "order:42" {
-		g.t.Errorf("lease is %v", lease)
+		g.t.Errorf("the lease is %v, want one on order:42", lease)
 	}
 }
 

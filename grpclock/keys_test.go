@@ -83,7 +83,7 @@ func TestKeys_JoinIsUnambiguous(t *testing.T) {
 	one, _ := key(incoming("x", "a:b", "y", "c"), nil)
 	two, _ := key(incoming("x", "a", "y", "b:c"), nil)
 	if one == two || one == "" {
-		t.Fatalf("%q is one key for two requests", one)
+		t.Fatalf("two requests have the keys %q and %q, want different keys, the first not empty", one, two)
 	}
 }
 
@@ -217,7 +217,7 @@ func TestKeys_OptionalValues(t *testing.T) {
 		}
 		isCalled = false
 		if got := lockedKey(t, test.key, `{}`); got != "passes" || isCalled {
-			t.Errorf("%s without its value: got %s, and user was called: %v", test.want, got, isCalled)
+			t.Errorf("%s without its value: got %s, and user was called: %v; want the request to pass without that call", test.want, got, isCalled)
 		}
 	}
 
@@ -232,7 +232,7 @@ func TestKeys_OptionalFingerprint(t *testing.T) {
 
 	for _, isRetry := range []bool{false, true} {
 		if _, replayed, err := shop.callForText(t.Context(), methodPay, order("42")); err != nil || replayed != isRetry {
-			t.Fatalf("got %v, replayed: %v", err, replayed)
+			t.Fatalf("got %v, replayed: %v; want no error, replayed: %v", err, replayed, isRetry)
 		}
 	}
 	wantStatus(t, shop.call(t.Context(), methodPay, `{"order":{"id":"42"},"card":"7"}`), codes.InvalidArgument, grpclock.ReasonMismatch)

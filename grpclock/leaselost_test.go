@@ -37,7 +37,7 @@ func TestLeaseLost_Unary(t *testing.T) {
 				_ = locks.ForceRelease(t.Context(), "order.id:42")
 				<-ctx.Done()
 				if !errors.Is(context.Cause(ctx), core.ErrLost) {
-					t.Errorf("the cause is %v", context.Cause(ctx))
+					t.Errorf("the cause is %v, want ErrLost", context.Cause(ctx))
 				}
 				return c.result(ctx)
 			}}, byOrder, grpclock.WithLocker(locks), grpclock.WithCooldown(time.Hour))
@@ -64,7 +64,7 @@ func TestLeaseLost_Stream(t *testing.T) {
 		for _, ctx := range []context.Context{ss.Context(), early} {
 			<-ctx.Done()
 			if !errors.Is(context.Cause(ctx), core.ErrLost) {
-				t.Errorf("the cause is %v", context.Cause(ctx))
+				t.Errorf("the cause is %v, want ErrLost", context.Cause(ctx))
 			}
 		}
 		return early.Err()

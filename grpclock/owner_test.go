@@ -71,7 +71,7 @@ func tokenFor(t *testing.T, lease *core.Lease, secret []byte, method string) (to
 	err := intercept(lease.Context(), method, nil, nil, nil, func(ctx context.Context, _ string, _, _ any, _ *grpc.ClientConn, _ ...grpc.CallOption) error {
 		out, _ := metadata.FromOutgoingContext(ctx)
 		if len(out["latchkit-owner"]) != 1 {
-			t.Fatalf("the outgoing metadata is %v", out)
+			t.Fatalf("the outgoing metadata is %v, want one value for latchkit-owner", out)
 		}
 		token = out["latchkit-owner"][0]
 		return nil
@@ -103,7 +103,8 @@ func TestOwnerTokens_CalleeSharesLock(t *testing.T) {
 				lease, _ := core.FromContext(ctx)
 				info, err := observer.Inspect(ctx, "order.id:42")
 				if err != nil || len(info.Holders) != 2 || lease.Fence() != fence.Load() {
-					t.Errorf("fence %d, the caller's is %d; the backend has %+v, %v", lease.Fence(), fence.Load(), info, err)
+					t.Errorf("fence %d, the caller's is %d; the backend has %+v, %v; want the same fence and 2 holders",
+						lease.Fence(), fence.Load(), info, err)
 				}
 				return nil
 			}
@@ -175,7 +176,7 @@ func TestOwnerTokens_Invalid(t *testing.T) {
 	caller := newEngine(t, backend)
 	s := startInstance(t, backend, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		if tokens := metadata.ValueFromIncomingContext(ctx, "latchkit-owner"); len(tokens) > 0 {
-			t.Errorf("the handler sees %q, and might forward it", tokens)
+			t.Errorf("the handler sees the owner tokens %q, want none, because it might forward them", tokens)
 		}
 		return nil
 	}}, secret, nil)
@@ -213,7 +214,7 @@ func TestOwnerTokens_Invalid(t *testing.T) {
 		wantStatus(t, s.call(withMetadata(c.metadata...), methodPay, order("42")), codes.Aborted, grpclock.ReasonBusy)
 		after := core.OwnerTokens()
 		if got := [...]int64{after.Forged - before.Forged, after.Foreign - before.Foreign}; got != [...]int64{c.forged, c.foreign} {
-			t.Errorf("%s: counted %v", name, got)
+			t.Errorf("%s: counted %v forged and foreign tokens, want [%d %d]", name, got, c.forged, c.foreign)
 		}
 	}
 	token := withMetadata("latchkit-owner", genuine)
@@ -256,11 +257,11 @@ func TestOwnerTokens_RejectionIsLoggedOnce(t *testing.T) {
 			text := log.String()
 			switch {
 			case c.hint == "" && text != "":
-				t.Errorf("a valid token was logged: %s", text)
+				t.Errorf("a valid token: the log is %q, want nothing", text)
 			case c.hint != "" && (strings.Count(text, "owner token rejected") != 1 || !strings.Contains(text, c.hint)):
 				t.Errorf("want one line with %q, got: %s", c.hint, text)
 			case strings.Contains(text, token):
-				t.Errorf("the log shows the token: %s", text)
+				t.Errorf("the log is %q, want it without the token", text)
 			}
 		})
 	}

@@ -79,13 +79,13 @@ func TestRejection_Statuses(t *testing.T) {
 			}
 			wantPushback(t, trailer, c.push)
 			if strings.Contains(fmt.Sprint(status.Convert(err).Proto(), header, trailer), "secret-host") {
-				t.Errorf("the status shows what failed: %v", err)
+				t.Errorf("got %v, want a status and metadata without secret-host", err)
 			}
 			if ran {
 				t.Error("the handler ran")
 			}
 			if strings.Contains(log.String(), "level=ERROR") != c.logged { // an outage is logged as a warning
-				t.Errorf("log is %q", log.String())
+				t.Errorf("the log is %q; want a line at level ERROR: %v", log.String(), c.logged)
 			}
 		})
 	}
@@ -106,11 +106,11 @@ func TestRejection_WrapsCoreError(t *testing.T) {
 	err := s.call(context.Background(), methodPay, order("42"))
 	wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 	if strings.Contains(err.Error(), "secret-key") {
-		t.Errorf("the client sees the key: %v", err)
+		t.Errorf("the client got %v, want it without the key", err)
 	}
 	var held *core.NotAcquiredError
 	if !errors.Is(seen, core.ErrNotAcquired) || !errors.As(seen, &held) || held.Key != "secret-key" {
-		t.Errorf("%v is not a NotAcquiredError", seen)
+		t.Errorf("got %v, want a NotAcquiredError for secret-key that matches ErrNotAcquired", seen)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestRejection_PushbackDelaysClientRetries(t *testing.T) {
 			for len(tries) > 0 {
 				next := <-tries
 				if waited := next.Sub(before); waited < pushback {
-					t.Errorf("the client retried after %v", waited)
+					t.Errorf("the client retried after %v, want at least %v", waited, pushback)
 				}
 				before = next
 			}
@@ -178,7 +178,7 @@ func TestRejection_InStreamIsNotEOF(t *testing.T) {
 	})
 	s := startShop(t, handlers{stream: func(ss grpc.ServerStream) error {
 		if err := receive(ss); errors.Is(err, io.EOF) || !errors.Is(err, core.ErrUnavailable) {
-			t.Errorf("RecvMsg returned %v, which must match ErrUnavailable and not io.EOF", err)
+			t.Errorf("RecvMsg returned %v, want an error that matches ErrUnavailable and not io.EOF", err)
 		}
 		return nil
 	}}, byOrder, grpclock.WithLocker(down))
@@ -200,17 +200,17 @@ func TestRejection_StreamHandlerCannotHideIt(t *testing.T) {
 		"receives again": func(ss grpc.ServerStream) error {
 			_ = receive(ss)
 			if err := receive(ss); !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("the next message comes with %v", err)
+				t.Errorf("the next message comes with %v, want ErrNotAcquired", err)
 			}
 			return nil
 		},
 		"responds": func(ss grpc.ServerStream) error {
 			_ = receive(ss)
 			if err := ss.SendHeader(metadata.Pairs("a", "b")); !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("the header was sent: %v", err)
+				t.Errorf("SendHeader returned %v, want ErrNotAcquired", err)
 			}
 			if err := ss.SendMsg(&emptypb.Empty{}); !errors.Is(err, core.ErrNotAcquired) {
-				t.Errorf("a message was sent: %v", err)
+				t.Errorf("SendMsg returned %v, want ErrNotAcquired", err)
 			}
 			return nil
 		},

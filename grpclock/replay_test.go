@@ -34,7 +34,7 @@ func TestReplay_Status(t *testing.T) {
 		}))
 	for range 2 {
 		if err := s.call(context.Background(), methodPay, order("42")); !errors.Is(err, declined) || runs != 1 {
-			t.Errorf("%v after %d runs", err, runs)
+			t.Errorf("got %v after %d runs, want %v after 1", err, runs, declined)
 		}
 	}
 }
@@ -69,7 +69,7 @@ func TestReplay_ClientDisconnects(t *testing.T) {
 	}
 	testwait.Until(t, "the response", func() bool { return s.call(context.Background(), methodPay, order("42")) == nil })
 	if runs != 1 {
-		t.Errorf("paid %d times", runs)
+		t.Errorf("paid %d times, want 1", runs)
 	}
 }
 
@@ -131,7 +131,7 @@ func TestReplay_Metadata(t *testing.T) {
 			var header, trailer metadata.MD
 			err := s.call(t.Context(), methodPay, order("42"), grpc.Header(&header), grpc.Trailer(&trailer))
 			if !errors.Is(err, c.result) || runs.Load() != 1 {
-				t.Fatalf("%v after %d runs", err, runs.Load())
+				t.Fatalf("got %v after %d runs, want %v after 1", err, runs.Load(), c.result)
 			}
 
 			wantHeader := metadata.Pairs("content-type", "application/grpc", "idempotency-replayed", "true",
@@ -199,7 +199,7 @@ func TestReplay_CompressorFunctions(t *testing.T) {
 	check := func(ctx context.Context) error {
 		for depth := range 50 {
 			if names, err := grpc.ClientSupportedCompressors(ctx); !slices.Contains(names, gzip.Name) {
-				t.Errorf("depth %d: the client's compressors are %q (%v)", depth, names, err)
+				t.Errorf("depth %d: the client's compressors are %q (%v), want gzip among them", depth, names, err)
 			}
 			if err := grpc.SetSendCompressor(ctx, gzip.Name); err != nil {
 				t.Errorf("depth %d: %v", depth, err)
@@ -271,7 +271,7 @@ func TestReplay_Fingerprints(t *testing.T) {
 				if reason != replayed {
 					wantStatus(t, err, codes.InvalidArgument, reason)
 				} else if err != nil || !wasReplayed {
-					t.Errorf("%s: replayed %v, %v", request, wasReplayed, err)
+					t.Errorf("%s: replayed %v, %v; want a replay without an error", request, wasReplayed, err)
 				}
 			}
 			wantStatus(t, s.call(t.Context(), methodCancel, first), codes.InvalidArgument, mismatch)

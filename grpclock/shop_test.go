@@ -308,7 +308,8 @@ func wantStatus(t testing.TB, err error, code codes.Code, reason string) {
 		}
 	}
 	if reason != "" {
-		t.Fatalf("status %v has no reason %s", status.Convert(err).Proto(), reason)
+		t.Fatalf("the status is %v, want an ErrorInfo with the reason %s in the domain %s",
+			status.Convert(err).Proto(), reason, grpclock.ErrorDomain)
 	}
 }
 

@@ -47,7 +47,7 @@ func TestStream_LocksAtFirstMessage(t *testing.T) {
 			}
 			lease, ok := core.FromContext(ss.Context())
 			if !ok || lease.Key() != "order.id:42" {
-				t.Errorf("lease is %v", lease)
+				t.Errorf("the lease is %v, want one on order.id:42", lease)
 			}
 		}
 		received <- nil
@@ -60,7 +60,7 @@ func TestStream_LocksAtFirstMessage(t *testing.T) {
 	err := waitForEnd(s.openFollow(context.Background(), order("42")))
 	wantStatus(t, err, codes.Aborted, grpclock.ReasonBusy)
 	if retryInfo(err) != time.Second {
-		t.Errorf("RetryInfo is %v", retryInfo(err))
+		t.Errorf("RetryInfo is %v, want 1s", retryInfo(err))
 	}
 	close(release)
 	if err := waitForEnd(first); err != nil {
@@ -91,7 +91,7 @@ func TestStream_LaterMessageWithOtherKey(t *testing.T) {
 			}
 			wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 			if n := received.Load(); n != 3 {
-				t.Errorf("the handler got %d messages", n)
+				t.Errorf("the handler got %d messages, want 3", n)
 			}
 			wantFree(t, locks, name)
 		})
@@ -120,10 +120,10 @@ func TestStream_LaterMessageWithKeyError(t *testing.T) {
 	}
 	wantStatus(t, waitForEnd(cs), codes.InvalidArgument, grpclock.ReasonInvalidKey)
 	if n := received.Load(); n != 2 {
-		t.Errorf("the handler got %d messages", n)
+		t.Errorf("the handler got %d messages, want 2", n)
 	}
 	if !strings.Contains(log.String(), "not the caller's order") {
-		t.Errorf("the cause is not in the log:\n%s", log)
+		t.Errorf("the log is %q, want the cause \"not the caller's order\" in it", log)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestStream_IdleClient(t *testing.T) {
 		handlerCtx := await(t, received, "the first message")
 		next, err := locks.Acquire(t.Context(), "order.id:42", core.WithWait(2*maxHold))
 		if held := time.Since(start); err != nil || held < maxHold || held > maxHold+ttl {
-			t.Errorf("the next caller got %v after %v", err, held)
+			t.Errorf("the next caller got %v after %v, want the lock after %v to %v", err, held, maxHold, maxHold+ttl)
 		}
 		_ = next.Release(t.Context())
 		await(t, handlerCtx.Done(), "the end of the handler's context")

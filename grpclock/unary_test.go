@@ -91,7 +91,7 @@ func TestUnary_DeadlineWhileWaiting(t *testing.T) {
 
 		wantStatus(t, err, codes.DeadlineExceeded, grpclock.ReasonWaitEnded)
 		if !errors.Is(err, core.ErrNotAcquired) || !errors.Is(err, context.DeadlineExceeded) {
-			t.Fatalf("%v must match ErrNotAcquired and DeadlineExceeded", err)
+			t.Fatalf("got %v, want an error that matches ErrNotAcquired and DeadlineExceeded", err)
 		}
 	})
 }
@@ -122,10 +122,10 @@ func TestUnary_ContextHasLease(t *testing.T) {
 	s := startShop(t, handlers{unary: func(ctx context.Context, _ *dynamicpb.Message) error {
 		lease, ok := core.FromContext(ctx)
 		if !ok || lease.Key() != "order.id:42" || lease.Fence() == 0 {
-			t.Errorf("lease is %v", lease)
+			t.Errorf("the lease is %v, want one on order.id:42 with a fencing token", lease)
 		}
 		if method, _ := grpc.Method(ctx); method != methodPay {
-			t.Errorf("method is %q", method)
+			t.Errorf("the method is %q, want %q", method, methodPay)
 		}
 		return nil
 	}}, byOrder, grpclock.WithLocker(locktest.New(t)))

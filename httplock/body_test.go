@@ -111,7 +111,7 @@ func TestBody_FullDuplex(t *testing.T) {
 		_ = res.Body.Close()
 	}
 	if connections != 1 {
-		t.Errorf("5 requests took %d connections", connections)
+		t.Errorf("5 requests took %d connections, want 1", connections)
 	}
 	body, send := io.Pipe()
 	go func() { _, _ = io.WriteString(send, "a") }()
@@ -124,7 +124,7 @@ func TestBody_FullDuplex(t *testing.T) {
 	}
 	_ = send.Close()
 	if letter[0] != 'c' {
-		t.Errorf("the last letter was %q", letter)
+		t.Errorf("the last letter was %q, want c", letter)
 	}
 	_ = res.Body.Close()
 }
@@ -140,7 +140,7 @@ func TestBody_ReadAfterTheHandler(t *testing.T) {
 		handler := http.HandlerFunc(func(_ http.ResponseWriter, inner *http.Request) { r = inner })
 		httplock.By(httplock.Query("order"), httplock.WithLocker(locktest.New(t)))(handler).ServeHTTP(httptest.NewRecorder(), r)
 		if _, err := r.Body.Read(make([]byte, 1)); !errors.Is(err, http.ErrBodyReadAfterClose) {
-			t.Error(err)
+			t.Errorf("a read after the handler returned %v, want ErrBodyReadAfterClose", err)
 		}
 	})
 }

@@ -74,7 +74,7 @@ func TestCooldown_CopyFailsBeforeFirstByte(t *testing.T) {
 		io.Copy(io.Discard, resp.Body)
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusInternalServerError || runs.Load() != try+1 {
-			t.Errorf("try %d: status %d after %d runs", try, resp.StatusCode, runs.Load())
+			t.Errorf("try %d: status %d after %d runs, want 500 after %d", try, resp.StatusCode, runs.Load(), try+1)
 		}
 	}
 }

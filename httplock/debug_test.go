@@ -28,7 +28,7 @@ func page(t *testing.T, h http.Handler, target, accept string) *httptest.Respons
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	if w.Code != http.StatusOK {
-		t.Fatalf("%s: status %d: %s", target, w.Code, w.Body)
+		t.Fatalf("%s: got %d %s, want 200", target, w.Code, w.Body)
 	}
 	return w
 }
@@ -75,7 +75,7 @@ func wait(t *testing.T, locks *core.Locks, key string, n int) {
 			}
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%d should wait for %s: %+v", n, key, locks.Waiting())
+			t.Fatalf("the wait queues are %+v, want %d waiters for %s", locks.Waiting(), n, key)
 		}
 	}
 }
@@ -133,7 +133,7 @@ func getJSON(t *testing.T, h http.Handler, target string) (all debugJSON) {
 	t.Helper()
 	w := page(t, h, target, "application/json")
 	if got := w.Header().Get("Content-Type"); got != "application/json" {
-		t.Errorf("type %q", got)
+		t.Errorf("Content-Type is %q, want application/json", got)
 	}
 	if err := json.Unmarshal(w.Body.Bytes(), &all); err != nil {
 		t.Fatalf("decoding the response: %v\n%s", err, w.Body)
@@ -144,7 +144,7 @@ func getJSON(t *testing.T, h http.Handler, target string) (all debugJSON) {
 func TestDebugJSON(t *testing.T) {
 	locks := debugLocks(t, core.Local())
 	if body := page(t, httplock.DebugHandler(locks), "/", "application/json").Body.String(); strings.Contains(body, "null") {
-		t.Errorf("an empty list is null: %s", body)
+		t.Errorf("the JSON is %s, want [] instead of null for an empty list", body)
 	}
 	lease := mustAcquire(t, locks, "order:42", core.WithTTL(10*time.Second))
 	mustAcquire(t, locks, "report", core.WithShared(), core.WithoutRenewal(), core.WithLabel("nightly"), core.WithTracer(tracetest.Request))
@@ -178,13 +178,13 @@ func TestDebugJSON(t *testing.T) {
 	}
 	listedWaiter := all.Waiting[0].Line[0].Request // Only ten of the twelve are listed.
 	if all = getJSON(t, h, "/?q=night"); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Waiting)+len(all.Losses) != 0 {
-		t.Errorf("filtered: %+v", all)
+		t.Errorf("a search for night found %+v, want only the lease on report", all)
 	}
 	if all = getJSON(t, h, "/?q="+tracetest.TraceID); len(all.Leases) != 1 || all.Leases[0].Key != "report" || len(all.Losses) != 1 {
-		t.Errorf("what the request has: %+v", all)
+		t.Errorf("a search for the trace ID found %+v, want one lease, on report, and one loss", all)
 	}
 	if all = getJSON(t, h, "/?q="+listedWaiter); len(all.Leases)+len(all.Losses) != 0 || len(all.Waiting) != 1 {
-		t.Errorf("what the request waits for: %+v", all)
+		t.Errorf("a search for a waiter's trace ID found %+v, want only one wait queue", all)
 	}
 }
 
@@ -199,7 +199,7 @@ func TestDebugPage(t *testing.T) {
 		`<dt>Breaker</dt><dd>open</dd>`, "a:1", "b:1", "dial &lt;b&gt;: refused", `<a href="">Refresh</a>`,
 	} {
 		if !strings.Contains(body, want) {
-			t.Errorf("no %q in %s", want, body)
+			t.Errorf("want %q on the page, got %s", want, body)
 		}
 	}
 	if strings.Index(body, "a:1") > strings.Index(body, "b:1") {
@@ -214,17 +214,17 @@ func TestDebugPage(t *testing.T) {
 		}
 	}
 	if policy := w.Header().Get("Content-Security-Policy"); !strings.HasPrefix(policy, "default-src 'none'; ") || strings.Contains(policy, "unsafe") {
-		t.Errorf("policy %q", policy)
+		t.Errorf("Content-Security-Policy is %q, want it to begin with default-src 'none' and to allow nothing unsafe", policy)
 	}
 	// Nothing comes from elsewhere: there is no source, and no link but the one to the page itself.
 	for _, outside := range []string{"src=", "url(", "@import", "//cdn", "http:", "https:"} {
 		if strings.Contains(body, outside) {
-			t.Errorf("%q in %s", outside, body)
+			t.Errorf("want no %q on the page, got %s", outside, body)
 		}
 	}
 	if body = page(t, httplock.DebugHandler(debugLocks(t, core.Local())), "/", browser).Body.String(); !strings.Contains(body, "No lease is held here") ||
 		strings.Contains(body, "Breaker") {
-		t.Errorf("empty: %s", body)
+		t.Errorf("want \"No lease is held here\" and no breaker on the empty page, got %s", body)
 	}
 }
 
@@ -242,19 +242,19 @@ func TestDebugEscapes(t *testing.T) {
 	body := page(t, h, "/?q=%22%3E%3Cscript%3E", browser).Body.String() + page(t, h, "/", browser).Body.String()
 	for _, raw := range []string{"<script>alert", "<img", "' onmouseover", "\xff", "\x00", "\u202e", "</code></td></table>", `"><script>`} {
 		if strings.Contains(body, raw) {
-			t.Errorf("%q is on the page unescaped", raw)
+			t.Errorf("%q is on the page unescaped, want it escaped", raw)
 		}
 	}
 	for _, shown := range []string{"&lt;script&gt;alert(1)", `a\nb\tc`, `\xff\xfe\x00`, `\xe2\x80\xaegnp.exe`, "שלום:42", strings.Repeat("long/", 400)} {
 		if !strings.Contains(body, shown) {
-			t.Errorf("no %q", shown)
+			t.Errorf("the page lacks %q, want the text shown in that form", shown)
 		}
 	}
 	if all := getJSON(t, h, "/"); len(all.Leases) != len(hostile) || all.Leases[0].Key != hostile[0] {
 		t.Errorf("got the leases %+v, want %d, the first with the key %q", all.Leases, len(hostile), hostile[0])
 	}
 	if n := len(body); n > 200_000 {
-		t.Errorf("%d bytes", n)
+		t.Errorf("the page has %d bytes, want at most 200,000", n)
 	}
 }
 
@@ -277,7 +277,7 @@ func TestDebugSearch_PastedKeys(t *testing.T) {
 		}
 	}
 	if body := page(t, h, "/", browser).Body.String(); !strings.Contains(html.UnescapeString(body), "<bdi>"+strconv.Quote(joined)+"</bdi>") {
-		t.Errorf("the page does not have the key as lockctl prints it: %s", body)
+		t.Errorf("want the key as lockctl prints it, %s, on the page, got %s", strconv.Quote(joined), body)
 	}
 }
 
@@ -312,10 +312,10 @@ func TestDebugManyRows(t *testing.T) {
 	h := httplock.DebugHandler(locks)
 	body := page(t, h, "/", browser).Body.String()
 	if n := strings.Count(body, `class="key"`); n != 500 || !strings.Contains(body, "and 100 more") || !strings.Contains(body, "<dd>600</dd>") {
-		t.Errorf("%d rows", n)
+		t.Errorf("the page has %d rows, want 500, the note \"and 100 more\" and the total 600", n)
 	}
 	if all := getJSON(t, h, "/"); len(all.Leases) != 600 {
-		t.Errorf("%d leases as JSON", len(all.Leases))
+		t.Errorf("the JSON has %d leases, want 600", len(all.Leases))
 	}
 }
 
@@ -350,7 +350,7 @@ func TestDebugHandler_Transfers(t *testing.T) {
 	body := page(t, h, "/?q=order:100", browser).Body.String()
 	_, section, _ := strings.Cut(body, "Recently transferred")
 	if !strings.Contains(section, "&lt;order:100&gt;") || strings.Contains(body, "order:99") || strings.Contains(body, token) {
-		t.Errorf("the page is:\n%s", body)
+		t.Errorf("want order:100 among the recent transfers, and neither order:99 nor the transfer token, got:\n%s", body)
 	}
 
 	var view struct {
@@ -360,9 +360,9 @@ func TestDebugHandler_Transfers(t *testing.T) {
 		}
 	}
 	if err := json.Unmarshal(page(t, h, "/", "application/json").Body.Bytes(), &view); err != nil || len(view.Transferred) != 100 {
-		t.Fatalf("%d transfers: %v", len(view.Transferred), err)
+		t.Fatalf("the JSON has %d transfers, %v; want 100", len(view.Transferred), err)
 	}
 	if newest := view.Transferred[0]; newest.Key != "<order:100>" || newest.Label != "web-1" || newest.Until.Sub(newest.At) != time.Hour {
-		t.Errorf("the newest is %+v", newest)
+		t.Errorf("the newest is %+v, want web-1's transfer of <order:100> for one hour", newest)
 	}
 }

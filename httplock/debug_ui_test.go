@@ -73,20 +73,20 @@ func TestDebugInABrowser(t *testing.T) {
 			p.Want("document.querySelector('#live').className.endsWith(' on')")
 			p.Screenshot(name + "-" + look + ".png")
 			if wide := p.Eval("document.documentElement.scrollWidth - innerWidth"); wide.(float64) > 0 {
-				t.Errorf("%s, %s: it scrolls sideways, by %v pixels", name, look, wide)
+				t.Errorf("%s, %s: the page scrolls sideways by %v pixels, want 0", name, look, wide)
 			}
 			if got := p.Eval("document.scripts.length + document.images.length + document.querySelectorAll('[onmouseover]').length"); got != 1.0 {
 				t.Errorf("%s, %s: %v elements that run or fetch something, want our own script", name, look, got)
 			}
 			const brokenLabels = "[...document.querySelectorAll('.label bdi')].filter(e => e.offsetHeight > 30).length"
 			if got := p.Eval(brokenLabels); name != "hostile" && got != 0.0 {
-				t.Errorf("%s, %s: %v labels are broken across lines", name, look, got)
+				t.Errorf("%s, %s: %v labels are broken across lines, want 0", name, look, got)
 			}
 			if p.Eval("[...document.querySelectorAll('section')].some(e => e.scrollWidth > e.clientWidth)") == true {
-				t.Errorf("%s, %s: a table is cut off", name, look)
+				t.Errorf("%s, %s: a table is cut off, want every table to fit", name, look)
 			}
 			if bad := p.Complaints(); len(bad) > 0 {
-				t.Errorf("%s, %s: the browser complains: %s", name, look, strings.Join(bad, "\n"))
+				t.Errorf("%s, %s: want no complaint from the browser, got: %s", name, look, strings.Join(bad, "\n"))
 			}
 		}
 	}
@@ -131,12 +131,12 @@ func TestDebugStaysCurrentInABrowser(t *testing.T) {
 	}
 	p.Want("document.querySelector('[role=status]').innerText.startsWith('Paused')")
 	if got := p.Eval("getSelection().toString()"); got != "order:42" {
-		t.Errorf("%q is marked", got)
+		t.Errorf("the selection is %q, want order:42", got)
 	}
 	p.Eval("getSelection().removeAllRanges()")
 	p.Want("document.querySelector('.key') === null")
 	if bad := p.Complaints(); len(bad) > 0 {
-		t.Errorf("the browser complains: %v", bad)
+		t.Errorf("want no complaint from the browser, got: %v", bad)
 	}
 	// The server fails and recovers.
 	down.Store(true)
@@ -155,7 +155,7 @@ func TestDebugWithoutScriptsInABrowser(t *testing.T) {
 	p.Screenshot("noscript.png")
 	keys := fmt.Sprint(p.Eval("[...document.querySelectorAll('section:first-of-type .key code')].map(e => e.innerText).filter(key => !key.includes('user')).sort().join(' ')"))
 	if want := []string{"mailer", "order:42", "report:daily", "sku:4711"}; !slices.Equal(strings.Fields(keys), want) {
-		t.Errorf("keys %s", keys)
+		t.Errorf("the page lists the keys %s, want %v", keys, want)
 	}
 	if p.Eval("getComputedStyle(document.querySelector('#live a')).display") == "none" {
 		t.Error("there is no way to refresh")

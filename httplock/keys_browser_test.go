@@ -50,7 +50,7 @@ func TestKeysOfFormsAndFetchInABrowser(t *testing.T) {
 		{"/form", `new URLSearchParams({order: 42, note: '50% off'})`},
 	} {
 		if got := p.Eval(fmt.Sprintf("fetch(%q, {method: 'POST', body: %s}).then(r => r.text())", c[0], c[1])); got != "order:42" {
-			t.Errorf("fetch of %s with %s: %v", c[0], c[1], got)
+			t.Errorf("fetch of %s with %s: got %v, want order:42", c[0], c[1], got)
 		}
 	}
 }

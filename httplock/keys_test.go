@@ -31,13 +31,13 @@ func TestKeys_ByParamOutsideRouter(t *testing.T) {
 		httplock.By(httplock.Query("q"), httplock.WithPerRoute(), withKeyRecorder(&key)),
 	} {
 		if w := adaptertest.Post(middleware(mux), "/o/1?q=7", ""); w.Code != http.StatusInternalServerError || key != "" {
-			t.Errorf("%d, key %q", w.Code, key)
+			t.Errorf("got %d and the key %q, want 500 and no key", w.Code, key)
 		}
 	}
 	// There the client's path stands for the operation, and so in the key.
 	remembering := httplock.By(httplock.Query("q"), httplock.WithCooldown(time.Minute), withKeyRecorder(&key))(mux)
 	if w := adaptertest.Post(remembering, "/"+strings.Repeat("x", 900_000)+"?q=7", ""); w.Code != http.StatusBadRequest || key != "" {
-		t.Errorf("a path of 900 KB: %d, a key of %d bytes", w.Code, len(key))
+		t.Errorf("a path of 900 KB: got %d and a key of %d bytes, want 400 and no key", w.Code, len(key))
 	}
 	var pattern string
 	outer := func(w http.ResponseWriter, r *http.Request) {
@@ -45,7 +45,7 @@ func TestKeys_ByParamOutsideRouter(t *testing.T) {
 		pattern = r.Pattern
 	}
 	if w := adaptertest.Post(http.HandlerFunc(outer), "/o/1?q=7", ""); w.Code != http.StatusOK || pattern != "POST /o/{id}" {
-		t.Errorf("%d, the outer request has the pattern %q", w.Code, pattern)
+		t.Errorf("got %d, and the outer request has the pattern %q; want 200 and POST /o/{id}", w.Code, pattern)
 	}
 }
 

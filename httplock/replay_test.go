@@ -70,6 +70,6 @@ func TestReplay_DisconnectBehindWrappedWriter(t *testing.T) {
 		}))
 	handler.ServeHTTP(wrapped{disconnectedWriter{httptest.NewRecorder()}}, httptest.NewRequest(http.MethodPost, "/?k=1", nil))
 	if again := adaptertest.Post(handler, "/?k=1", ""); again.Body.String() != "one, two, three" {
-		t.Errorf("a repetition gets %q", again.Body)
+		t.Errorf("the retry got %q, want \"one, two, three\"", again.Body)
 	}
 }

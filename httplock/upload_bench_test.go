@@ -55,7 +55,7 @@ func waitingUploads(b *testing.B, opts ...httplock.Option) {
 				case status == http.StatusServiceUnavailable:
 					rejected.Add(1)
 				case status != http.StatusOK:
-					b.Errorf("status %d, %v", status, err)
+					b.Errorf("the upload got %d, %v; want 200 or 503", status, err)
 				}
 			})
 		}

@@ -117,7 +117,7 @@ func TestBidiStream(t *testing.T) {
 
 				_ = first.CloseRequest()
 				if _, err := first.Receive(); !errors.Is(err, io.EOF) {
-					t.Fatalf("the stream ended with %v", err)
+					t.Fatalf("the stream ended with %v, want io.EOF", err)
 				}
 				open(methodWait).wantRejected(t, "1", connect.CodeAlreadyExists, connectlock.ReasonCompleted)
 			})

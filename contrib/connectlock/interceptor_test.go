@@ -30,7 +30,7 @@ func TestStream_ContextFollowsLease(t *testing.T) {
 
 		in.Receive()
 		if lease, ok := core.FromContext(child); !ok || lease.Key() != "order:42" {
-			t.Errorf("the lease is %v", lease)
+			t.Errorf("the lease is %v, want one on order:42", lease)
 		}
 		if err := core.Do(ctx, locks, "order:42", func(context.Context) error { return nil }); err != nil {
 			t.Errorf("the context is not reentrant: %v", err)
@@ -39,7 +39,7 @@ func TestStream_ContextFollowsLease(t *testing.T) {
 		_ = locks.ForceRelease(t.Context(), "order:42")
 		<-child.Done()
 		if !errors.Is(context.Cause(ctx), core.ErrLost) || !errors.Is(context.Cause(child), core.ErrLost) {
-			t.Errorf("the causes are %v and %v", context.Cause(ctx), context.Cause(child))
+			t.Errorf("the causes are %v and %v, want ErrLost for both", context.Cause(ctx), context.Cause(child))
 		}
 		return nil, ctx.Err()
 	}, connectlock.NewInterceptor(byOrder, connectlock.WithLocker(locks)))

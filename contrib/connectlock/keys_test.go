@@ -91,7 +91,8 @@ func TestKeys_FieldMatchesHandler(t *testing.T) {
 		case got == want && locker.key == admit.Key("order", want):
 			admitted++
 		default:
-			t.Fatalf("%s: the handler reads %q, under the lock %q, and the key is %q", description, want, got, locker.key)
+			t.Fatalf("%s: the handler reads %q, under the lock %q, and the key is %q; want the same value and its key, or neither a value nor a key",
+				description, want, got, locker.key)
 		}
 	}
 	if admitted < 200 || rejected < 200 {
@@ -147,7 +148,7 @@ func TestKeys_InvalidArgumentsPanic(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			defer func() {
 				if got := fmt.Sprint(recover()); !strings.Contains(got, want) {
-					t.Errorf("the panic is %q", got)
+					t.Errorf("the panic is %q, want it to contain %q", got, want)
 				}
 			}()
 			mistake()

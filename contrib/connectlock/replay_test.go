@@ -48,15 +48,15 @@ func TestReplay_AllProtocolsAndCodecs(t *testing.T) {
 		for _, codec := range []connect.ClientOption{connect.WithClientOptions(), connect.WithProtoJSON()} {
 			resp, err := s.client(methodPay, protocol, codec).CallUnary(t.Context(), newRequest("42"))
 			if err != nil || resp.Msg.Value != "paid" || runs.Load() != 1 {
-				t.Fatalf("%s: %v, %v after %d runs", name, resp, err, runs.Load())
+				t.Fatalf("%s: got %v, %v after %d runs; want paid after 1", name, resp, err, runs.Load())
 			}
 
 			header := resp.Header()
 			if !slices.Equal(header["Link"], []string{"a", "b"}) || header.Get("Idempotency-Replayed") != "true" || header["Set-Cookie"] != nil {
-				t.Errorf("%s: header is %v", name, header)
+				t.Errorf("%s: header is %v, want Link a and b, Idempotency-Replayed true and no Set-Cookie", name, header)
 			}
 			if got := resp.Trailer().Get("Sum-Bin"); got != "AP8" {
-				t.Errorf("%s: trailer is %q", name, got)
+				t.Errorf("%s: the trailer Sum-Bin is %q, want AP8", name, got)
 			}
 		}
 	}
@@ -82,10 +82,10 @@ func TestReplay_AcceptedError(t *testing.T) {
 		_, err := s.client(methodPay, protocol).CallUnary(t.Context(), newRequest("42"))
 		var got *connect.Error
 		if !errors.As(err, &got) || got.Error() != "failed_precondition: declined" || runs.Load() != 1 {
-			t.Fatalf("%s: %v after %d runs", name, err, runs.Load())
+			t.Fatalf("%s: got %v after %d runs, want \"failed_precondition: declined\" after 1", name, err, runs.Load())
 		}
 		if len(got.Details()) != 1 || got.Details()[0].Type() != "google.rpc.Help" || got.Meta().Get("Decline-Code") != "51" {
-			t.Errorf("%s: details %v, metadata %v", name, got.Details(), got.Meta())
+			t.Errorf("%s: details %v, metadata %v; want one google.rpc.Help and Decline-Code 51", name, got.Details(), got.Meta())
 		}
 	}
 }
@@ -126,7 +126,7 @@ func TestReplay_SlowUploadRunsOnce(t *testing.T) {
 		}
 
 		if body := recorder.Body.String(); charges != 1 || body != `"paid"` {
-			t.Errorf("the retry got %s after %d charges", body, charges)
+			t.Errorf("the retry got %s after %d charges, want \"paid\" after 1", body, charges)
 		}
 	})
 }

@@ -23,7 +23,7 @@ func TestCooldown_OneOperationForAllSpellings(t *testing.T) {
 	for _, path := range []string{"/wild/pay", "/wild/cancel", "/orders", "/orders/pay", "/orders/cancel", "/proxy/pay", "/proxy/cancel"} {
 		first, second := s.post(path+"?order=42"), s.post(strings.ToUpper(path)+"/?order=42")
 		if first.status != http.StatusCreated || !second.isCompleted() {
-			t.Errorf("%s: %+v, then %+v", path, first, second)
+			t.Errorf("%s: got %+v, then %+v; want 201, then a rejection as completed", path, first, second)
 		}
 	}
 }

@@ -73,7 +73,7 @@ func TestKeys_ResultIsCopied(t *testing.T) {
 	s.do("POST", "/", nil, "X-Order", "1111")
 	s.do("POST", "/", nil, "X-Order", "2222")
 	if first, second := <-keys, <-keys; first != "1111" || second != "2222" {
-		t.Errorf("the keys are now %q and %q", first, second)
+		t.Errorf("the keys are now %q and %q, want 1111 and 2222", first, second)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestKeys_QueryAndFormThatRepeatsTheName(t *testing.T) {
 		runtime.ReadMemStats(&after)
 
 		if times := (after.TotalAlloc - before.TotalAlloc) / uint64(len(body)); times > 12 {
-			t.Errorf("allocated %d times the body", times)
+			t.Errorf("allocated %d times the body, want at most 12", times)
 		}
 		if err != nil {
 			return err

@@ -70,13 +70,13 @@ func TestReplay_Multipart(t *testing.T) {
 				body = io.MultiReader(buffer) // chunked, which fasthttp does not parse in advance
 			}
 			if got := s.do("POST", "/", body, "Content-Type", contentType); got != (result{200, "1 3", i > 0}) {
-				t.Fatalf("streamed %v, request %d: %+v", config.StreamRequestBody, i, got)
+				t.Fatalf("streamed %v, request %d: got %+v, want 200 \"1 3\", replayed after the first request", config.StreamRequestBody, i, got)
 			}
 		}
 
 		body, contentType := form("xyz")
 		if got := s.do("POST", "/", body, "Content-Type", contentType); got.status != http.StatusUnprocessableEntity {
-			t.Errorf("another file: %+v", got)
+			t.Errorf("another file: got %+v, want 422", got)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestReplay_BehindAMiddlewareThatReadsTheRequest(t *testing.T) {
 			}
 			first, retry, other := send("/pay", c.body), send("/pay", c.body), send(c.otherPath, c.otherBody)
 			if first.status != http.StatusCreated || !retry.replayed || other.status != http.StatusUnprocessableEntity {
-				t.Errorf("streamed %v, %s: %+v, then %+v, then %+v", config.StreamRequestBody, name, first, retry, other)
+				t.Errorf("streamed %v, %s: %+v, then %+v, then %+v; want 201, a replay and 422", config.StreamRequestBody, name, first, retry, other)
 			}
 		}
 	}
@@ -128,13 +128,14 @@ func TestReplay_StreamedFormParsedByOuterMiddleware(t *testing.T) {
 		const end = "\r\n--b--\r\n"
 		first, retry, other := send("1", "5", end), send("1", "5", end), send("1", "5000", end)
 		if first.status != http.StatusCreated || !retry.replayed || other.status != http.StatusUnprocessableEntity {
-			t.Errorf("DisablePreParseMultipartForm %v: %+v, then %+v, then %+v", keepsBody, first, retry, other)
+			t.Errorf("DisablePreParseMultipartForm %v: %+v, then %+v, then %+v; want 201, a replay and 422", keepsBody, first, retry, other)
 		}
 
 		truncated := s.do("POST", "/", strings.NewReader("--b\r\nContent-Disposition: form-data; name=\"amount\"\r\n\r\n5"),
 			"K", "2", "Content-Type", "multipart/form-data; boundary=b")
 		if truncated.status != http.StatusBadRequest || keepsBody && !strings.Contains(truncated.body, "multipart form is incomplete") {
-			t.Errorf("DisablePreParseMultipartForm %v, a truncated form: %+v", keepsBody, truncated)
+			t.Errorf("DisablePreParseMultipartForm %v, a truncated form: %+v; want 400, which says \"multipart form is incomplete\" with that setting",
+				keepsBody, truncated)
 		}
 	}
 }
@@ -159,7 +160,8 @@ func TestReplay_ReturnedErrors(t *testing.T) {
 	for target, want := range map[string]int32{"/default/1": 2, "/accepted/2": 1} {
 		first, second := s.post(target), s.post(target)
 		if first != (result{402, "Payment Required", false}) || second != (result{402, "Payment Required", want == 1}) {
-			t.Errorf("%s: %+v, then %+v", target, first, second)
+			t.Errorf("%s: got %+v, then %+v; want 402 Payment Required twice, and only the second replayed if the error is accepted",
+				target, first, second)
 		}
 		if runs, renderings := runs.Swap(0), renderings.Swap(0); runs != want || renderings != want {
 			t.Errorf("%s: %d runs and %d renderings, want %d", target, runs, renderings, want)
@@ -177,7 +179,7 @@ func TestReplay_StreamedResponseIsCompleted(t *testing.T) {
 	s := serve(t, app)
 
 	if first, second := s.post("/1"), s.post("/1"); first.body != "rows" || !second.isCompleted() {
-		t.Errorf("%+v, then %+v", first, second)
+		t.Errorf("got %+v, then %+v; want the body rows, then a rejection as completed", first, second)
 	}
 }
 

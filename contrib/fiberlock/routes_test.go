@@ -19,7 +19,7 @@ func TestRoutes_UseMethodsAndOrder(t *testing.T) {
 	app.Use(fiberlock.ByParam("order", fiberlock.WithLocker(locktest.New(t)), fiberlock.WithPerRoute()))
 	app.Get("/:order/:x", func(c fiber.Ctx) error {
 		if lease, _ := fiberlock.Lease(c); lease.Key() != c.Method()+" /:order/:x order:a" {
-			t.Errorf("%s has the key %q", c.Method(), lease.Key())
+			t.Errorf("%s has the key %q, want %q", c.Method(), lease.Key(), c.Method()+" /:order/:x order:a")
 		}
 		return nil
 	})

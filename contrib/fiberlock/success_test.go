@@ -29,7 +29,7 @@ func TestSuccess_NeverAfterHijack(t *testing.T) {
 	s := serve(t, app)
 
 	if first, second := s.post("/42"), s.post("/42"); first.body != "hello" || second != first {
-		t.Errorf("%+v, then %+v", first, second)
+		t.Errorf("got %+v, then %+v; want the same response twice, with the body hello", first, second)
 	}
 }
 

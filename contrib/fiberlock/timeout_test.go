@@ -35,7 +35,7 @@ func TestTimeout_InsideTheLockKeepsTheKeyForOneTTL(t *testing.T) {
 	first := serve(t, app).post("/42")
 	timedOut := first.body == "Request Timeout" || first.body == "Service Unavailable" // fiber v3.5 and v3.7
 	if !timedOut || !strings.Contains(logged.String(), "timeout.New(lock, config)") {
-		t.Errorf("%+v, logged %q", first, logged)
+		t.Errorf("got %+v and the log %q; want fiber's timeout response, and the advice timeout.New(lock, config)", first, logged)
 	}
 
 	lease, err := locks.Acquire(t.Context(), "order:42", core.WithWait(30*time.Second))
@@ -44,7 +44,7 @@ func TestTimeout_InsideTheLockKeepsTheKeyForOneTTL(t *testing.T) {
 	}
 	_ = lease.Release(t.Context())
 	if took := time.Since(began); took < ttl/2 {
-		t.Errorf("the key was free after %v", took)
+		t.Errorf("the key was free after %v, want at least %v", took, ttl/2)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestTimeout_BetweenIdempotencyAndTheLock(t *testing.T) {
 			s.post("/42?key=1")
 			close(timedOut)
 			if retry := s.post("/42?key=2"); runs.Load() != 1 || !retry.isCompleted() {
-				t.Errorf("the retry got %+v after %d runs", retry, runs.Load())
+				t.Errorf("the retry got %+v after %d runs, want a rejection as completed after 1", retry, runs.Load())
 			}
 		})
 	}
@@ -166,6 +166,6 @@ func TestTimeout_AcceptedErrorIsCompleted(t *testing.T) {
 		fiberlock.WithSuccess(func(_ fiber.Ctx, err error) bool { return errors.Is(err, fiber.ErrPaymentRequired) }))
 
 	if runs != 1 || !retry.isCompleted() {
-		t.Errorf("the retry got %+v after %d runs", retry, runs)
+		t.Errorf("the retry got %+v after %d runs, want a rejection as completed after 1", retry, runs)
 	}
 }

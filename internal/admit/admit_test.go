@@ -198,10 +198,10 @@ func TestConclude_LeaseLost(t *testing.T) {
 	}
 	defer admission.Release()
 	if v := admission.Conclude(Report{Err: context.Canceled}); v != nil {
-		t.Errorf("a live lease: %+v", v)
+		t.Errorf("a live lease: Conclude returned %+v, want nil", v)
 	}
 	if v := admission.Conclude(Report{Err: errors.Join(errors.New("other"), core.ErrMaxHold)}); v == nil || v.Reason != LeaseLost {
-		t.Errorf("another lease: %+v", v)
+		t.Errorf("the loss of another lease: Conclude returned %+v, want the reason LeaseLost", v)
 	}
 	if err := locks.ForceRelease(ctx, "k"); err != nil {
 		t.Fatal(err)
@@ -240,7 +240,7 @@ func TestEnter_OptionsAreNotShared(t *testing.T) {
 	g := Guard{Acquire: make([]core.Option, 1, 8)}
 	g.Locker = core.LockerFunc(func(_ context.Context, _ string, opts ...core.Option) (*core.Lease, error) {
 		if cap(opts) != len(opts) {
-			t.Errorf("%d options with room for %d", len(opts), cap(opts))
+			t.Errorf("the Locker got %d options with room for %d, want no spare capacity", len(opts), cap(opts))
 		}
 		return nil, nil
 	})

@@ -43,22 +43,22 @@ func TestCanonical_Spellings(t *testing.T) {
 func TestOnly_RejectsOnlyDifferentValues(t *testing.T) {
 	for _, values := range [][]string{{"7"}, {"7", "7"}, {"7", "", "7"}} {
 		if got, err := Only("x", values...); got != "7" || err != nil {
-			t.Errorf("Only(%q) = %q, %v", values, got, err)
+			t.Errorf("Only(%q) = %q, %v; want 7", values, got, err)
 		}
 	}
 	for _, values := range [][]string{nil, {"", ""}, {"", "7"}, {"7", "8"}, {"7", "", "07"}} {
 		if got, err := Only("x", values...); !errors.Is(err, core.ErrInvalidKey) {
-			t.Errorf("Only(%q) = %q, %v", values, got, err)
+			t.Errorf("Only(%q) = %q, %v; want ErrInvalidKey", values, got, err)
 		}
 	}
 	if got, err := IdempotencyKey("x", `"7"`, "7"); got != "7" || err != nil {
-		t.Errorf("quoted and bare: %q, %v", got, err)
+		t.Errorf("quoted and bare: got %q, %v; want 7", got, err)
 	}
 }
 
 func TestKeyError_ShortensItsCause(t *testing.T) {
 	cause := errors.New(strings.Repeat("9", 900_000))
 	if err := Invalid("bad", cause); len(err.Error()) > 300 || !errors.Is(err, cause) {
-		t.Errorf("the error has %d bytes, or lost its cause", len(err.Error()))
+		t.Errorf("the error has %d bytes and wraps its cause: %v; want at most 300 and true", len(err.Error()), errors.Is(err, cause))
 	}
 }

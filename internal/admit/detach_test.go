@@ -37,7 +37,7 @@ func TestRelease_LeavesNothingInALongLivedContext(t *testing.T) {
 		concludeAndRelease(a, true, []byte("paid"))
 
 		if ctx.watchers != 0 {
-			t.Errorf("%s: %d functions still wait for the context", name, ctx.watchers)
+			t.Errorf("%s: %d functions still wait for the context, want 0", name, ctx.watchers)
 		}
 	}
 }

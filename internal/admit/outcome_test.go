@@ -84,7 +84,7 @@ func TestEnter_OnlyTheServersDeadlineEndsADetachedHandler(t *testing.T) {
 
 			time.Sleep(3 * time.Second)
 			if err := admission.Context().Err(); (err != nil) != ends {
-				t.Errorf("deadline after 1s, the client's after %v: the handler's context has %v", clientTimeout, err)
+				t.Errorf("deadline after 1s, the client's after %v: the handler's context has %v; want it ended: %v", clientTimeout, err, ends)
 			}
 		})
 	}
@@ -121,6 +121,6 @@ func TestSubmissionOf(t *testing.T) {
 
 	plain := enter(t, t.Context(), &Guard{Locker: locks, Cooldown: time.Hour}, Request{Key: "order:1", Operation: "pay"})
 	if got := SubmissionOf(plain.Context()); got != (Submission{}) {
-		t.Errorf("without replay: %+v", got)
+		t.Errorf("without replay: the submission is %+v, want none", got)
 	}
 }

@@ -21,7 +21,7 @@ func TestResponse_WithoutMetadata(t *testing.T) {
 		t.Errorf("stored %q, want %q", stored, plainRecord)
 	}
 	if got := decodeResponse(plainRecord); got == nil || !proto.Equal(got.Message, response.Message) {
-		t.Errorf("decoded %+v", got)
+		t.Errorf("decoded %+v, want the message %v", got, response.Message)
 	}
 }
 
@@ -36,16 +36,16 @@ func TestResponse_WithMetadata(t *testing.T) {
 
 			got := decodeResponse(stored)
 			if got == nil || !proto.Equal(got.Message, response.Message) || !proto.Equal(got.Status, response.Status) {
-				t.Fatalf("decoded %+v", got)
+				t.Fatalf("decoded %+v, want the message %v and the status %v", got, response.Message, response.Status)
 			}
 			if !reflect.DeepEqual(got.Trailer, response.Trailer) {
-				t.Errorf("trailer is %q", got.Trailer)
+				t.Errorf("the trailer is %q, want %q", got.Trailer, response.Trailer)
 			}
 
 			// A version that ignores metadata replays any error, and any OK with exactly one detail.
 			var record spb.Status
 			if err := proto.Unmarshal(stored, &record); err != nil || record.Code != 0 || len(record.Details) == 1 {
-				t.Errorf("an older version would replay %v without its metadata (%v)", &record, err)
+				t.Errorf("the record is %v, %v; want OK without exactly one detail, or an older version replays it without its metadata", &record, err)
 			}
 		})
 	}
@@ -63,7 +63,7 @@ func TestDecodeResponse_NotReplayable(t *testing.T) {
 		"empty record":    ok(&anypb.Any{TypeUrl: recordURL}, header),
 	} {
 		if got := decodeResponse(stored); got != nil {
-			t.Errorf("%s: decoded %+v", name, got)
+			t.Errorf("%s: decoded %+v, want nil", name, got)
 		}
 	}
 }

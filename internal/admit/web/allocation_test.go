@@ -23,7 +23,7 @@ func TestKeys_AllocateAFewTimesTheBody(t *testing.T) {
 		runtime.ReadMemStats(&after)
 
 		if times := (after.TotalAlloc - before.TotalAlloc) / uint64(len(body)); times > 12 {
-			t.Errorf("%s: allocated %d times the body", c.name, times)
+			t.Errorf("%s: allocated %d times the body, want at most 12", c.name, times)
 		}
 	}
 }

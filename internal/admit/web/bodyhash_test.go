@@ -46,6 +46,6 @@ func TestBodyHash_FormParsedByOuterMiddleware(t *testing.T) {
 	_, _ = io.Copy(io.Discard, drained.Body)
 	drained.PostFormValue("csrf")
 	if hash, err := BodyHash(drained); reasonOf(err) != admit.Misuse {
-		t.Errorf("a body that was gone before it was parsed: %q, %v", hash, err)
+		t.Errorf("a body that was gone before it was parsed: got %q, %v; want the reason Misuse", hash, err)
 	}
 }

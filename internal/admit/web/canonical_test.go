@@ -36,10 +36,10 @@ func TestKeys_ManyValuesOfOneName(t *testing.T) {
 
 			got, err := key(bodyRequest(c.contentType, body+c.end))
 			if got != "order:42" {
-				t.Errorf("%s, %d spellings: %q, %v", c.start, spellings, got, err)
+				t.Errorf("%s, %d spellings: got %q, %v; want order:42", c.start, spellings, got, err)
 			}
 			if got, err := key(bodyRequest(c.contentType, body+c.separator+"43"+c.end)); reasonOf(err) != admit.BadKey {
-				t.Errorf("%s, %d spellings and another order: %q, %v", c.start, spellings, got, err)
+				t.Errorf("%s, %d spellings and another order: got %q, %v; want the reason BadKey", c.start, spellings, got, err)
 			}
 		}
 	}

@@ -49,16 +49,16 @@ func TestMaxBody_AppliesToOneMiddleware(t *testing.T) {
 	original := r.Body
 	hash := keyReader(func() (string, error) { return BodyHash(r) })
 	if _, err := read(t, withMaxBody(10), r, hash); reasonOf(err) != admit.TooLarge || r.Body != original {
-		t.Errorf("over the limit: %v, body %T", err, r.Body)
+		t.Errorf("over the limit: got %v and a body of the type %T, want the reason TooLarge and the original body", err, r.Body)
 	}
 	if _, err := read(t, withMaxBody(2*reqbody.DefaultLimit), r, hash); err != nil {
 		t.Errorf("under a higher limit: %v", err)
 	}
 	if _, err := read(t, Defaults(), r, hash); reasonOf(err) != admit.TooLarge {
-		t.Errorf("under the default limit again: %v", err)
+		t.Errorf("under the default limit again: got %v, want the reason TooLarge", err)
 	}
 	if data, err := io.ReadAll(r.Body); err != nil || len(data) != reqbody.DefaultLimit+1 {
-		t.Errorf("the handler reads %d bytes, %v", len(data), err)
+		t.Errorf("the handler reads %d bytes, %v; want %d", len(data), err, reqbody.DefaultLimit+1)
 	}
 }
 
@@ -104,7 +104,7 @@ func TestBudget_HeldWhenAKeyFunctionReads(t *testing.T) {
 		return "k", err
 	}))
 	if mayWaitUnder(t, uploadSize) || !mayWaitUnder(t, uploadSize+1) || err != nil {
-		t.Errorf("the reservation of the waiting request is not the size of its body; %v", err)
+		t.Errorf("read returned %v; want no error, and a reservation of exactly the body's %d bytes", err, uploadSize)
 	}
 }
 

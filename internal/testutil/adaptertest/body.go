@@ -140,7 +140,7 @@ func formIsRestored(t *testing.T, h HTTP, proto string) {
 			}})
 		got := service.do(t.Context(), http.MethodPost, "/o/1?x=9", http.Header{"Content-Type": {kind}}, strings.NewReader(body))
 		if keys := locker.take(); got.body != "172" || len(keys) != 1 || keys[0] != "id:7" {
-			t.Errorf("%s: %+v, keys %q", kind, got, keys)
+			t.Errorf("%s: got %+v and the keys %q, want the body 172 and only the key id:7", kind, got, keys)
 		}
 	}
 }
@@ -192,7 +192,7 @@ func bodyOverLimit(t *testing.T, h HTTP, proto string) {
 		}
 		if key.From == "json" {
 			if got := service.do(t.Context(), http.MethodPost, "/o/7", header, strings.NewReader(fitting)); got.status != http.StatusCreated {
-				t.Errorf("a body of just the cap: %+v", got)
+				t.Errorf("a body of exactly the limit: got %+v, want 201", got)
 			}
 		}
 	}

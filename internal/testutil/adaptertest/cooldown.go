@@ -45,14 +45,14 @@ func cooldown(t *testing.T, a Adapter) {
 	}
 	set(nil)
 	if result := call(t.Context(), "pay", "42"); !result.handled() {
-		t.Fatalf("first: %+v", result)
+		t.Fatalf("the first call got %+v, want the handler to run", result)
 	}
 	result := call(t.Context(), "pay", "42")
 	if result.Reason != admit.Completed || result.RetryAfter <= 50*time.Second || result.RetryAfter > time.Minute {
 		t.Errorf("second: %+v, want completed, and what is left of a minute", result)
 	}
 	if result := call(t.Context(), "pay", "43"); !result.handled() {
-		t.Errorf("another order: %+v", result)
+		t.Errorf("another order got %+v, want the handler to run", result)
 	}
 }
 
@@ -63,10 +63,10 @@ func cooldownPerRoute(t *testing.T, a Adapter) {
 			Options: Options{Locker: a.locks(t), Cooldown: time.Minute, PerRoute: perRoute}, Handle: succeed,
 		})
 		if result := call(t.Context(), "pay", order); !result.handled() {
-			t.Fatalf("pay: %+v", result)
+			t.Fatalf("pay got %+v, want the handler to run", result)
 		}
 		if result := call(t.Context(), "cancel", order); !result.handled() {
-			t.Errorf("cancel after pay, per route %v: %+v", perRoute, result)
+			t.Errorf("cancel after pay, per route %v: got %+v, want the handler to run", perRoute, result)
 		}
 		for _, op := range []string{"pay", "cancel"} {
 			if result := call(t.Context(), op, order); result.Reason != admit.Completed {

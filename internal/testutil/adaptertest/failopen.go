@@ -66,7 +66,8 @@ func failsOpenInOutage(t *testing.T, c Contract) {
 			runs.Add(1)
 			missed, _ := admit.BypassOf(ctx)
 			if s := admit.SubmissionOf(ctx); !strings.HasSuffix(s.Key, "order:42") || s.Keep != keep || missed != "order:42" {
-				t.Errorf("the handler has the submission %+v and has missed %q", s, missed)
+				t.Errorf("the handler has the submission %+v and has missed %q; want a submission for order:42 that is kept for %v, and to have missed order:42",
+					s, missed, keep)
 			}
 			return ctx.Err()
 		}})
@@ -77,17 +78,18 @@ func failsOpenInOutage(t *testing.T, c Contract) {
 			t.Fatalf("in the outage: got %+v, want the handler to run", result)
 		}
 		if err := <-tracer.errs; !errors.Is(err, core.ErrUnavailable) {
-			t.Errorf("the tracer got %v", err)
+			t.Errorf("the tracer got %v, want ErrUnavailable", err)
 		}
 	}
 	lines, maxLines := strings.Count(logged.String(), "fail open"), 1+int(time.Since(began)/(10*time.Second))
 	if runs.Load() != calls || lines < 1 || lines > maxLines {
-		t.Errorf("%d runs, and the log is\n%s", runs.Load(), logged)
+		t.Errorf("got %d runs and %d log lines with \"fail open\", want %d and 1 to %d; the log is\n%s",
+			runs.Load(), lines, calls, maxLines, logged)
 	}
 
 	other := c.Serve(t, Service{Options: Options{Locker: locks}, Handle: succeed})
 	if result := other(t.Context(), "pay", "42"); result.Reason != admit.Unavailable {
-		t.Errorf("without the option: %+v", result)
+		t.Errorf("without the option: got %+v, want the reason unavailable", result)
 	}
 }
 
@@ -160,7 +162,7 @@ func stallDoesNotFailOpen(t *testing.T, c Contract) {
 	}
 	backend.gate.open()
 	if result := <-results; !result.handled() {
-		t.Errorf("after the stall: %+v", result)
+		t.Errorf("after the stall: got %+v, want the handler to run", result)
 	}
 }
 

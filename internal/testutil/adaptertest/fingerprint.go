@@ -87,7 +87,7 @@ func RunFingerprints[K, O any](t *testing.T, f FingerprintOptions[K, O]) {
 				}
 			}
 			if runs != 1 {
-				t.Errorf("the handler ran %d times", runs)
+				t.Errorf("the handler ran %d times, want 1", runs)
 			}
 		})
 	}

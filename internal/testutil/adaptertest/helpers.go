@@ -72,7 +72,7 @@ func (l *watchedLocker) wantCanceled(t *testing.T) {
 	select {
 	case err := <-l.errs:
 		if !errors.Is(err, context.Canceled) {
-			t.Errorf("the waiter got %v", err)
+			t.Errorf("the waiter got %v, want context.Canceled", err)
 		}
 	case <-time.After(waitTimeout):
 		t.Error("the waiter is still in the queue")

@@ -216,7 +216,7 @@ func start(t *testing.T, proto string, handler http.Handler) *service {
 	t.Cleanup(func() {
 		server.Close()
 		if text := logged.String(); strings.Contains(text, "WriteHeader") {
-			t.Errorf("the server logged: %s", text)
+			t.Errorf("the server logged %q, want nothing about WriteHeader", text)
 		}
 	})
 

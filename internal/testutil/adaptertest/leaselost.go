@@ -54,7 +54,7 @@ func leaseLost(t *testing.T, a Adapter) {
 			t.Errorf("the context ended with %v, want ErrLost", cause)
 		}
 		if responded && !result.handled() {
-			t.Errorf("the response was replaced: %+v", result)
+			t.Errorf("got %+v, want the handler's own response", result)
 		}
 		if !responded && !result.lost(7*time.Second) {
 			t.Errorf("a returned cancellation: %+v, want a retry after 7 s", result)

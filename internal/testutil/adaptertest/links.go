@@ -16,12 +16,12 @@ func WantNoLinks(t *testing.T, forbidden ...string) {
 	}
 	linked := strings.Fields(string(out))
 	if len(linked) < 10 {
-		t.Errorf("only %q", linked)
+		t.Errorf("go list found only %q, want at least 10 packages", linked)
 	}
 	for _, path := range linked {
 		for _, prefix := range forbidden {
 			if path == prefix || strings.HasPrefix(path, prefix+"/") {
-				t.Errorf("links %s", path)
+				t.Errorf("the package links %s, want nothing of %s", path, prefix)
 			}
 		}
 	}

@@ -55,7 +55,7 @@ func oneOfFiftyRuns(t *testing.T, a Adapter) {
 			case result.Reason == admit.Busy:
 				busy.Add(1)
 			default:
-				t.Errorf("result: %+v", result)
+				t.Errorf("got %+v, want the handler to run or the reason busy", result)
 			}
 		})
 	}
@@ -66,7 +66,7 @@ func oneOfFiftyRuns(t *testing.T, a Adapter) {
 		t.Errorf("%d runs, %d handled; want 1 and 1", runs.Load(), handled.Load())
 	}
 	if again := call(t.Context(), "pay", "42"); !again.handled() {
-		t.Errorf("afterwards: %+v", again)
+		t.Errorf("afterwards: got %+v, want the handler to run", again)
 	}
 }
 
@@ -78,7 +78,7 @@ func differentKeysRunConcurrently(t *testing.T, a Adapter) {
 	for _, id := range []string{"1", "2"} {
 		all.Go(func() {
 			if result := call(t.Context(), "pay", id); !result.handled() {
-				t.Errorf("order %s: %+v", id, result)
+				t.Errorf("order %s: got %+v, want the handler to run", id, result)
 			}
 		})
 	}
@@ -104,12 +104,12 @@ func panicFreesKey(t *testing.T, a Adapter) {
 		},
 	})
 	if result := call(t.Context(), "pay", "42"); !result.Failed {
-		t.Errorf("the panic did not reach the recovery: %+v", result)
+		t.Errorf("got %+v, want a failure from the recovery of the panic", result)
 	}
 	wantFree(t, locks, "order:42")
 	panics.Store(false)
 	if result := call(t.Context(), "pay", "42"); !result.handled() {
-		t.Errorf("afterwards: %+v", result)
+		t.Errorf("after the panic: got %+v, want the handler to run", result)
 	}
 }
 
@@ -189,12 +189,13 @@ func degraded(t *testing.T, a Adapter) {
 		for range 2 { // the second finds a key that the first has freed
 			result := call(t.Context(), "pay", "42")
 			if refuse && result.Reason != admit.Unavailable || !refuse && !result.handled() {
-				t.Errorf("refuse %v: %+v", refuse, result)
+				t.Errorf("refuse %v: got %+v, want the reason unavailable if degraded locks are refused, or else the handler to run", refuse, result)
 			}
 		}
 		holder := hold(t, locks, "order:42") // as another request that is about to be refused
 		if result := call(t.Context(), "pay", "42"); refuse != (result.Reason == admit.Unavailable) {
-			t.Errorf("refuse %v: a degraded lock is in the way: %+v", refuse, result)
+			t.Errorf("refuse %v: behind a degraded lock got %+v, want the reason unavailable exactly if degraded locks are refused",
+				refuse, result)
 		}
 		release(t, holder)
 	}
@@ -241,7 +242,7 @@ func defaultLocker(t *testing.T, a Adapter) {
 	}
 	core.SetDefault(a.locks(t))
 	if result := call(t.Context(), "pay", "42"); !result.handled() {
-		t.Errorf("with the default one: %+v", result)
+		t.Errorf("with the default locker: got %+v, want the handler to run", result)
 	}
 }
 
@@ -281,10 +282,10 @@ func skipper(t *testing.T, h HTTP, proto string) {
 		Options: Options{Locker: locker}, Skip: func(r *http.Request) bool { return r.URL.Query().Has("dry") },
 	}})
 	if got := service.do(t.Context(), http.MethodPost, "/o/42?dry", nil, nil); got.status != http.StatusCreated || len(locker.take()) != 0 {
-		t.Errorf("skipped: %+v", got)
+		t.Errorf("a skipped request got %+v, want 201 and no key locked", got)
 	}
 	if got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); got.status != http.StatusBadRequest {
-		t.Errorf("not skipped: %+v", got)
+		t.Errorf("a request that is not skipped got %+v, want 400", got)
 	}
 }
 
@@ -365,7 +366,7 @@ func responseEndsAfterRelease(t *testing.T, h HTTP, proto string) {
 
 		got := service.do(t.Context(), http.MethodPost, "/o/1", nil, nil)
 		if backend.releases.Load() != 1 {
-			t.Errorf("%s: the client has the whole response before the release", name)
+			t.Errorf("%s: the client has the whole response, want exactly one release before that", name)
 		}
 		if got.err != nil || got.body != c.want {
 			t.Errorf("%s: %d with %d bytes, %v; want %d bytes", name, got.status, len(got.body), got.err, len(c.want))

@@ -135,7 +135,7 @@ func (a Idempotency[K, O, M]) testFailedNotification(t *testing.T) {
 		step{header: formType, body: "notify_id=7", want: "replayed success"},
 	)
 	if bookings.Load() != 1 {
-		t.Errorf("booked %d times", bookings.Load())
+		t.Errorf("booked %d times, want 1", bookings.Load())
 	}
 }
 

@@ -164,7 +164,7 @@ func (a Idempotency[K, O, M]) testJoinOrder(t *testing.T) {
 		"after an invalid option": k.Join(k.UUID(present), absent),
 	} {
 		if got := a.keyOf(key, "order=1", http.Header{}, ""); got != "passes" || calls.Swap(0) != 0 {
-			t.Errorf("%s: got %s, or a required part was called", name, got)
+			t.Errorf("%s: got %s, want the request to pass without a call of a required part", name, got)
 		}
 	}
 
@@ -215,7 +215,7 @@ func (a Idempotency[K, O, M]) testKeylessRequestIsLeftAlone(t *testing.T) {
 			body := &watchedBody{Reader: strings.NewReader(strings.Repeat("x", size))}
 			service := a.Mount([]M{middleware}, func(h Handling) error {
 				if h.IsWriterWrapped || body.isRead {
-					t.Errorf("%s: the writer is wrapped: %v, the body was read: %v", name, h.IsWriterWrapped, body.isRead)
+					t.Errorf("%s: the writer is wrapped: %v, the body was read: %v; want neither", name, h.IsWriterWrapped, body.isRead)
 				}
 				n, err := io.Copy(io.Discard, h.R.Body)
 				_, _ = fmt.Fprint(h.W, n)
@@ -225,7 +225,7 @@ func (a Idempotency[K, O, M]) testKeylessRequestIsLeftAlone(t *testing.T) {
 			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodPost, "/o/1", body)
 			r.ContentLength = int64(size)
 			if service.ServeHTTP(w, r); w.Body.String() != fmt.Sprint(size) {
-				t.Errorf("%s, %d bytes: got %d %s", name, size, w.Code, w.Body)
+				t.Errorf("%s, %d bytes: got %d %s, want the handler to read and report that size", name, size, w.Code, w.Body)
 			}
 		}
 	}
@@ -277,7 +277,7 @@ func RunKeylessContext(t *testing.T, mount func(chain []Link) http.Handler) {
 
 	Post(mount([]Link{accessLog, lock, {Step: do()}}), "/1", "")
 	if after != before {
-		t.Errorf("no handler has set a context, but the access log gets %v", after)
+		t.Errorf("no handler has set a context, but the access log gets %v, want the context from before the lock", after)
 	}
 }
 
@@ -287,7 +287,7 @@ func keylessCallPasses(t *testing.T, c Contract) {
 	call := c.Serve(t, Service{Options: Options{Locker: locker, OptionalKey: true, Replay: keep},
 		Handle: func(ctx context.Context, _ string) error {
 			if missed, ok := admit.BypassOf(ctx); !ok || missed != "" {
-				t.Errorf("BypassOf returned %q, %v", missed, ok)
+				t.Errorf("BypassOf returned %q, %v; want no missed key and true", missed, ok)
 			}
 			c.MarkDone(ctx)
 			submissions <- admit.SubmissionOf(ctx)
@@ -300,7 +300,7 @@ func keylessCallPasses(t *testing.T, c Contract) {
 		}
 	}
 	if keys := locker.take(); len(keys) > 0 {
-		t.Errorf("locked %q", keys)
+		t.Errorf("locked %q, want no key", keys)
 	}
 	if first, second := <-submissions, <-submissions; first.Key == "" || first.Key == second.Key || first.Keep != keep {
 		t.Errorf("the submissions are %+v and %+v, want two random keys", first, second)

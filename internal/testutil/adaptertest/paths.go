@@ -44,11 +44,11 @@ func randomPaths(t *testing.T, h HTTP) {
 		for range 100 {
 			path := randomPath(random, resource)
 			if key := keyOf(path); key != first || key == "" {
-				t.Fatalf("%s has the key %q, another encoding of %q %q", path, key, resource, first)
+				t.Fatalf("%s has the key %q, and another encoding of %q has %q; want the same key, not empty", path, key, resource, first)
 			}
 		}
 		if other, taken := resources[first]; taken {
-			t.Fatalf("%q and %q both have the key %q", resource, other, first)
+			t.Fatalf("%q and %q both have the key %q, want different keys", resource, other, first)
 		}
 		resources[first] = resource
 	}
@@ -72,7 +72,7 @@ func FuzzPath(f *testing.F, h HTTP) {
 		keyOf, random := keyOfPath(t, h), rand.New(rand.NewPCG(seed, 5))
 		x, y := randomPath(random, a), randomPath(random, b)
 		if kx, ky := keyOf(x), keyOf(y); (a == b) != (kx == ky) || kx == "" || ky == "" {
-			t.Errorf("%s has the key %q, %s %q", x, kx, y, ky)
+			t.Errorf("%s has the key %q, and %s has %q; want two keys that are equal exactly if %q and %q are", x, kx, y, ky, a, b)
 		}
 	})
 }
@@ -118,7 +118,7 @@ func undeclaredParam(t *testing.T, h HTTP, proto string) {
 		t.Errorf("%+v, want 500", got)
 	}
 	if strings.Contains(got.body, "orderID") {
-		t.Errorf("the body tells the client of the program's mistake: %s", got.body)
+		t.Errorf("the body is %s, want no mention of the undeclared parameter orderID", got.body)
 	}
 	if text := logged.String(); !strings.Contains(text, "orderID") {
 		t.Errorf("logged %q, want the parameter", text)
@@ -163,7 +163,7 @@ func middlewareLevels(t *testing.T, h HTTP, proto string) {
 			got := service.do(t.Context(), http.MethodPost, "/g/o/42", nil, nil)
 			keys := locker.take()
 			if got.status != http.StatusCreated || len(keys) != 1 {
-				t.Errorf("%s: %d, keys %q", level, got.status, keys)
+				t.Errorf("%s: got %d and the keys %q, want 201 and one key", level, got.status, keys)
 				continue
 			}
 			route := strings.NewReplacer(`\(`, ":", `\)`, "").Replace(keys[0]) // net/http writes {id}
@@ -172,10 +172,10 @@ func middlewareLevels(t *testing.T, h HTTP, proto string) {
 				want = strings.TrimPrefix(want, "POST ")
 			}
 			if perRoute && route != want || !perRoute && keys[0] != "id:42" {
-				t.Errorf("%s: key %q, per route %v", level, keys[0], perRoute)
+				t.Errorf("%s: got the key %q with per route %v, want %q per route and id:42 otherwise", level, keys[0], perRoute, want)
 			}
 			if strings.ContainsAny(keys[0], "{}") {
-				t.Errorf("%s: key %q chooses a slot", level, keys[0])
+				t.Errorf("%s: the key is %q, want no braces, which choose a slot", level, keys[0])
 			}
 		}
 	}
@@ -206,7 +206,7 @@ func escapedPaths(t *testing.T, h HTTP, proto string) {
 		keys := locker.take()
 		if want == "" {
 			if len(keys) != 0 {
-				t.Errorf("%s: keys %q", target, keys)
+				t.Errorf("%s: locked %q, want no key", target, keys)
 			}
 			continue
 		}
@@ -225,7 +225,7 @@ func trailingSlash(t *testing.T, h HTTP, proto string) {
 	got := service.do(t.Context(), http.MethodPost, "/o/42/", nil, nil)
 	for _, key := range locker.take() { // where the framework takes it for the route at all
 		if key != "id:42" && key != "id:42/" {
-			t.Errorf("key %q", key)
+			t.Errorf("the key is %q, want id:42 or id:42/", key)
 		}
 	}
 	if got.status == http.StatusInternalServerError {

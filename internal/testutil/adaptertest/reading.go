@@ -93,14 +93,14 @@ func RunReading(t *testing.T, h HTTP) {
 	for range 150 {
 		from, w := unambiguousRequest(random)
 		if !slices.Contains(read(t, w), from) {
-			t.Errorf("%+v\nnames one order, but %s rejects it", w, from)
+			t.Errorf("%+v\nnames one order, but %s rejects it; want it admitted", w, from)
 		}
 	}
 
 	for _, way := range h.Accessors {
 		for from := range strings.FieldsSeq(way.With) {
 			if accepted[from] < 10 {
-				t.Errorf("%s: only %d requests were admitted", from, accepted[from])
+				t.Errorf("%s: only %d requests were admitted, want at least 10", from, accepted[from])
 			}
 		}
 	}
@@ -164,7 +164,7 @@ func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string
 			}
 			admitted = append(admitted, p.from)
 			if failed == nil && found != "" && keys[0] != admit.Key("order", found) {
-				t.Errorf("%+v\n%s gives the key %q, but %s finds %q", w, p.from, keys[0], p.way.Name, found)
+				t.Errorf("%+v\n%s gives the key %q, but %s finds %q; want the key of that value", w, p.from, keys[0], p.way.Name, found)
 			}
 		}
 		return admitted

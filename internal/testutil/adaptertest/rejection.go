@@ -60,17 +60,17 @@ func problemResponses(t *testing.T, h HTTP, proto string) {
 				t.Errorf("%d, Retry-After %q; want %d, %q", got.status, got.header.Get("Retry-After"), c.status, c.retry)
 			}
 			if strings.Contains(got.body, "secret") || strings.Contains(got.body, "42") {
-				t.Errorf("the body leaks: %s", got.body)
+				t.Errorf("the body is %s, want neither the cause nor the key in it", got.body)
 			}
 			p := got.problem()
 			if kind := got.header.Get("Content-Type"); kind != "application/problem+json" {
-				t.Errorf("Content-Type %q", kind)
+				t.Errorf("Content-Type is %q, want application/problem+json", kind)
 			}
 			if !strings.HasSuffix(p.Type, c.kind) || p.Title == "" || p.Status != c.status || !strings.Contains(got.body, c.text) {
-				t.Errorf("problem %s", got.body)
+				t.Errorf("the problem is %s, want a title, a type that ends in %s, the status %d and the text %q", got.body, c.kind, c.status, c.text)
 			}
 			if !json.Valid([]byte(got.body)) {
-				t.Errorf("not one body: %s", got.body)
+				t.Errorf("the body is %s, want one JSON document", got.body)
 			}
 		})
 	}
@@ -92,7 +92,7 @@ func errorHandler(t *testing.T, h HTTP, proto string) {
 		t.Errorf("got %+v, want the error handler's 429 and body", r)
 	}
 	if !errors.Is(got, core.ErrNotAcquired) {
-		t.Errorf("the handler got %v", got)
+		t.Errorf("the error handler got %v, want ErrNotAcquired", got)
 	}
 	writes = false
 	if r := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); r.status != http.StatusConflict {

@@ -77,11 +77,11 @@ func duplicatesGetOneResponse(t *testing.T, a Adapter) {
 			}
 		}
 		if runs.Load() != 1 || replayed < 49 {
-			t.Errorf("%d runs, %d responses were marked as replayed", runs.Load(), replayed)
+			t.Errorf("got %d runs and %d responses marked as replayed, want 1 and at least 49", runs.Load(), replayed)
 		}
 	}
 	if result := call(t.Context(), "pay", "43"); result.Text != "run 2" || result.Replayed {
-		t.Errorf("another key: %+v", result)
+		t.Errorf("another key got %+v, want run 2, not replayed", result)
 	}
 }
 
@@ -101,7 +101,7 @@ func busyDuringFirstRequest(t *testing.T, a Adapter) {
 	close(finish)
 	result := <-first
 	if again := call(t.Context(), "pay", "42"); !again.isReplayOf(result) {
-		t.Errorf("%+v, and then %+v", result, again)
+		t.Errorf("the first call got %+v and the retry %+v, want a replay of the first", result, again)
 	}
 }
 
@@ -125,7 +125,7 @@ func mismatchIsImmediate(t *testing.T, a Adapter) {
 	wantMismatch("during")
 	close(finish)
 	if result := <-first; !result.handled() {
-		t.Errorf("the first: %+v", result)
+		t.Errorf("the first call got %+v, want the handler to run", result)
 	}
 	wantMismatch("after")
 }
@@ -170,10 +170,10 @@ func replayPanics(t *testing.T, a Adapter) {
 		return nil
 	}})
 	if result := call(t.Context(), "pay", "42"); !result.Failed {
-		t.Errorf("the panic did not reach the recovery: %+v", result)
+		t.Errorf("got %+v, want a failure from the recovery of the panic", result)
 	}
 	if result := call(t.Context(), "pay", "42"); !result.handled() || result.Replayed {
-		t.Errorf("afterwards: %+v", result)
+		t.Errorf("after the panic: got %+v, want the handler to run again", result)
 	}
 }
 
@@ -199,7 +199,7 @@ func continuesAfterDisconnect(t *testing.T, a Adapter) {
 	time.Sleep(20 * time.Millisecond) // the server may or may not have noticed by now
 	close(finish)
 	if result := call(t.Context(), "pay", "42"); !result.handled() || !result.Replayed || runs.Load() != 1 {
-		t.Errorf("%+v after %d runs", result, runs.Load())
+		t.Errorf("the retry got %+v after %d runs, want a replayed success after 1", result, runs.Load())
 	}
 }
 
@@ -259,7 +259,7 @@ func detachedHandlerEnds(t *testing.T, a Adapter) {
 func tooLarge(t *testing.T, a Adapter) {
 	call := a.Serve(t, Service{Options: Options{Locker: a.locks(t), Replay: keep, MaxReplay: 1}, Handle: succeed})
 	if result := call(t.Context(), "pay", "42"); !result.handled() || result.Text != "run 1" {
-		t.Errorf("the first: %+v", result)
+		t.Errorf("the first call got %+v, want the response run 1", result)
 	}
 	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Completed || result.RetryAfter != 0 {
 		t.Errorf("%+v, want completed, and no advice to retry", result)
@@ -278,10 +278,10 @@ func storedAfterLoss(t *testing.T, a Adapter) {
 				return nil
 			}})
 		if first := call(t.Context(), "pay", order); !first.handled() {
-			t.Errorf("the response was replaced: %+v", first)
+			t.Errorf("the first call got %+v, want the handler's own response", first)
 		}
 		if again := call(t.Context(), "pay", order); maxReplay == 0 && !again.Replayed || maxReplay > 0 && again.Reason != admit.Completed {
-			t.Errorf("order %s: %+v", order, again)
+			t.Errorf("order %s: the retry got %+v, want a replay, or the reason completed if the response is too large to store", order, again)
 		}
 	}
 }
@@ -310,7 +310,7 @@ func slowBackend(t *testing.T, a Adapter) {
 		t.Errorf("%+v after %v, want 100 ms or a little more", first, took)
 	}
 	if again := call(t.Context(), "pay", "42"); !again.isReplayOf(first) {
-		t.Errorf("meanwhile: %+v", again)
+		t.Errorf("meanwhile: got %+v, want a replay of %+v", again, first)
 	}
 	store.open()
 	if err := locks.Close(t.Context()); err != nil {
@@ -322,7 +322,7 @@ func slowBackend(t *testing.T, a Adapter) {
 	}
 	var kept *core.NotAcquiredError
 	if _, err := other.Acquire(t.Context(), "order:42"); !errors.As(err, &kept) || len(kept.Result) == 0 {
-		t.Errorf("after the engine's end: %v", err)
+		t.Errorf("after the engine's end: Acquire returned %v, want a NotAcquiredError with the stored result", err)
 	}
 }
 

@@ -57,7 +57,7 @@ func whatIsStored(t *testing.T, h HTTP, proto string) {
 	post := func() reply { return service.do(t.Context(), http.MethodPost, "/o/1", withKey("k"), nil) }
 	first, second := post(), post()
 	if second.header.Get("X-Request-Id") != "2" || second.header.Get("Set-Cookie") != "" || second.header.Get("Idempotency-Replayed") != "true" {
-		t.Errorf("headers of the second: %v", second.header)
+		t.Errorf("the retry's header is %v, want X-Request-Id 2, Idempotency-Replayed true and no Set-Cookie", second.header)
 	}
 	for _, own := range []string{"X-Request-Id", "Set-Cookie", "Idempotency-Replayed", "Date"} {
 		first.header.Del(own)
@@ -65,10 +65,10 @@ func whatIsStored(t *testing.T, h HTTP, proto string) {
 	}
 	if first.status != http.StatusCreated || first.status != second.status || first.body != second.body ||
 		!maps.EqualFunc(first.header, second.header, slices.Equal) {
-		t.Errorf("first  %+v\nsecond %+v", first, second)
+		t.Errorf("first  %+v\nsecond %+v\nwant 201 twice, with the same body and header", first, second)
 	}
 	if kind := second.header.Get("Content-Type"); kind != "text/html; charset=utf-8" && !h.Buffered || second.header.Get("X-Late") != "" {
-		t.Errorf("headers: %v", second.header)
+		t.Errorf("the retry's header is %v, want no X-Late and, unless the adapter buffers, the type text/html; charset=utf-8", second.header)
 	}
 }
 
@@ -77,7 +77,7 @@ func sameRequest(t *testing.T, h HTTP, proto string) {
 	route := replayRoute(t, func(w http.ResponseWriter, r *http.Request) error {
 		body, err := io.ReadAll(r.Body)
 		if err != nil || len(body) == 0 && r.URL.Query().Get("parsed") == "" {
-			t.Errorf("the handler reads %d bytes, %v", len(body), err)
+			t.Errorf("the handler reads %d bytes, %v; want no error, and a body unless it was parsed before", len(body), err)
 		}
 		_, err = fmt.Fprintf(w, "run %d", runs.Add(1))
 		return err
@@ -137,7 +137,7 @@ func sameRequest(t *testing.T, h HTTP, proto string) {
 				t.Errorf("first %+v, second %+v, want %d", first, second, c.want)
 			}
 			if kind := second.problem().Type; c.want == 422 && !strings.HasSuffix(kind, "#hdr-Mismatch") {
-				t.Errorf("type %q", kind)
+				t.Errorf("the problem type is %q, want one that ends in #hdr-Mismatch", kind)
 			}
 		})
 	}
@@ -165,7 +165,8 @@ func withoutBody(t *testing.T, h HTTP, proto string) {
 		first, second := send(), send()
 		if runs.Load() != 1 || first.status != second.status || first.body+second.body != "" ||
 			first.header.Get("Content-Length") != second.header.Get("Content-Length") || second.header.Get("Idempotency-Replayed") != "true" {
-			t.Errorf("%s, %d runs: %+v, and then %+v", method, runs.Load(), first, second)
+			t.Errorf("%s, %d runs: %+v, and then %+v; want 1 run, and a replay with the same status and Content-Length, both without a body",
+				method, runs.Load(), first, second)
 		}
 	}
 }
@@ -184,7 +185,7 @@ func truncatedResponse(t *testing.T, h HTTP, proto string) {
 		}))
 		post := func() reply { return service.do(t.Context(), http.MethodPost, "/o/1", withKey(fmt.Sprint(i)), nil) }
 		if first := post(); first.err == nil {
-			t.Errorf("%q is a whole response: %+v", sent, first)
+			t.Errorf("a response cut off after %q: got %+v, want an error", sent, first)
 		}
 		if again := post(); again.result().Reason != admit.Completed || runs.Load() != 1 {
 			t.Errorf("after %q: %+v in %d runs, want completed", sent, again, runs.Load())
@@ -236,7 +237,7 @@ func compressedOutside(t *testing.T, h HTTP, proto string) {
 			plain, _ := io.ReadAll(unzipped)
 			got.body = string(plain)
 		} else if accepts == "gzip" {
-			t.Errorf("not compressed: %v", got.header)
+			t.Errorf("the header is %v, want Content-Encoding gzip", got.header)
 		}
 		if got.status != http.StatusOK || got.body != text || !strings.HasPrefix(got.header.Get("Content-Type"), "text/plain") {
 			t.Errorf("Accept-Encoding %s: got %+v, want 200 with the handler's text as text/plain", accepts, got)
@@ -337,10 +338,10 @@ func encodedForAnotherClient(t *testing.T, h HTTP, proto string) {
 	}
 
 	if first, again := post("unasked", ""), post("unasked", ""); again.body != first.body {
-		t.Errorf("a body that is always encoded: %+v", again)
+		t.Errorf("a body that is always encoded: the retry got %+v, want the body %q", again, first.body)
 	}
 	if runs.Load() != 2 {
-		t.Errorf("%d runs for two submissions", runs.Load())
+		t.Errorf("%d runs for two submissions, want 2", runs.Load())
 	}
 }
 

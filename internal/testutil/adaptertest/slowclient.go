@@ -45,12 +45,12 @@ func clientDoesNotRead(t *testing.T, h HTTP) {
 			defer func() { _ = res.Body.Close() }()
 			for postOrder(t, client) == http.StatusConflict {
 				if time.Since(began) > 31*time.Second {
-					t.Fatalf("HTTP/2 %v: the order is still locked", http2)
+					t.Fatalf("HTTP/2 %v: the order is still locked after 31s, want it free after about 30s", http2)
 				}
 				time.Sleep(time.Second)
 			}
 			if time.Since(began) < 29*time.Second {
-				t.Errorf("HTTP/2 %v: the order was free after %v", http2, time.Since(began))
+				t.Errorf("HTTP/2 %v: the order was free after %v, want at least 29s", http2, time.Since(began))
 			}
 		})
 	}
@@ -165,7 +165,7 @@ func slowClient(t *testing.T, h HTTP) {
 				}
 				_ = res.Body.Close()
 				if got != c.pieces*1024 {
-					t.Errorf("%s, HTTP/2 %v: the handler got %d bytes", name, http2, got)
+					t.Errorf("%s, HTTP/2 %v: the handler got %d bytes, want %d", name, http2, got, c.pieces*1024)
 				}
 			})
 		}
@@ -197,7 +197,7 @@ func pauseBeforeTheLock(t *testing.T, h HTTP) {
 				}
 				defer func() { _ = res.Body.Close() }()
 				if got, _ := io.ReadAll(res.Body); string(got) != "{}" {
-					t.Errorf("%s, HTTP/2 %v: %d %s", path, http2, res.StatusCode, got)
+					t.Errorf("%s, HTTP/2 %v: got %d %s, want the body {}", path, http2, res.StatusCode, got)
 				}
 			})
 		}
@@ -244,7 +244,8 @@ func silentAfterLargeBody(t *testing.T, h HTTP) {
 					began := time.Now()
 					n, err := io.Copy(io.Discard, r.Body)
 					if waited := time.Since(began); n != much || err == nil || waited != limit {
-						t.Errorf("%s, HTTP/2 %v: the handler got %d bytes, and waited %v, %v", path, http2, n, waited, err)
+						t.Errorf("%s, HTTP/2 %v: the handler got %d bytes and, after %v, the error %v; want %d bytes and an error after %v",
+							path, http2, n, waited, err, much, limit)
 					}
 				})
 				body, send := io.Pipe()

@@ -46,7 +46,7 @@ func serverSentEvents(t *testing.T, h HTTP, proto string) {
 		}
 		lines := bufio.NewScanner(res.Body)
 		if !lines.Scan() || lines.Text() != "data: one" {
-			t.Errorf("first line %q", lines.Text())
+			t.Errorf("the first line is %q, want \"data: one\"", lines.Text())
 		}
 		close(read)
 		rest := ""
@@ -54,7 +54,7 @@ func serverSentEvents(t *testing.T, h HTTP, proto string) {
 			rest += lines.Text()
 		}
 		if rest != "data: two" {
-			t.Errorf("the rest is %q", rest)
+			t.Errorf("the rest is %q, want \"data: two\"", rest)
 		}
 		_ = res.Body.Close()
 	}
@@ -98,7 +98,7 @@ func upgrade(t *testing.T, h HTTP, proto string) {
 		conn := res.Body.(io.ReadWriteCloser)
 		_, _ = io.WriteString(conn, "hello\n")
 		if line, err := bufio.NewReader(conn).ReadString('\n'); err != nil || line != "hello\n" {
-			t.Errorf("echo: %q, %v", line, err)
+			t.Errorf("the echo is %q, %v; want the line hello", line, err)
 		}
 		_ = res.Body.Close()
 		wantFree(t, locks, "id:42") // a connection is not a response, so it is never a success

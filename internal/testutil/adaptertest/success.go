@@ -175,7 +175,7 @@ func (c successCase) run(t *testing.T, mount chainMount, options Options) {
 	}
 
 	if advice := second.Header().Get("X-Should-Retry"); (advice == "false") != (got == completed) {
-		t.Errorf("the retry: %s, with X-Should-Retry %q", got, advice)
+		t.Errorf("the retry: %s, with X-Should-Retry %q; want \"false\" exactly if it is rejected as completed", got, advice)
 	}
 
 	mode, want := "replay", c.retry

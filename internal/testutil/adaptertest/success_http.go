@@ -39,10 +39,10 @@ func customSuccess(t *testing.T, h HTTP, proto string) {
 		}})
 	post := func(target string) int { return service.do(t.Context(), http.MethodPost, target, nil, nil).status }
 	if a, b := post("/o/1"), post("/o/1"); a != 201 || b != 201 {
-		t.Errorf("201 counts as a failure here: %d, %d", a, b)
+		t.Errorf("201 counts as a failure here: got %d and %d, want 201 twice", a, b)
 	}
 	if a, b := post("/o/2?fail"), post("/o/2"); a != 422 || b != 409 {
-		t.Errorf("422 counts as a success here: %d, %d", a, b)
+		t.Errorf("422 counts as a success here: got %d and %d, want 422 and 409", a, b)
 	}
 }
 
@@ -69,7 +69,7 @@ func replaySuccess(t *testing.T, h HTTP, proto string) {
 	}
 	for range 2 {
 		if got := post("/o/1?declined", "b"); got != "402 run 3" {
-			t.Errorf("402 counts as a success here: %s", got)
+			t.Errorf("402 counts as a success here: got %s, want 402 run 3", got)
 		}
 	}
 }
@@ -106,11 +106,11 @@ func innerRefusal(t *testing.T, h HTTP, proto string) {
 		post := func() int { return service.do(t.Context(), http.MethodPost, "/o/42", withKey(name), nil).status }
 		holder := hold(t, locks, "order:42")
 		if status := post(); status != http.StatusConflict {
-			t.Errorf("%s: %d while the order is busy", name, status)
+			t.Errorf("%s: got %d while the order is busy, want 409", name, status)
 		}
 		release(t, holder)
 		if status := post(); status != http.StatusCreated {
-			t.Errorf("%s: %d when the order is free", name, status)
+			t.Errorf("%s: got %d when the order is free, want 201", name, status)
 		}
 	}
 }
@@ -136,7 +136,7 @@ func silentAfterDisconnect(t *testing.T, h HTTP, proto string) {
 	}()
 	service.do(ctx, http.MethodPost, "/o/42?slow", nil, nil)
 	if got := service.do(t.Context(), http.MethodPost, "/o/42", nil, nil); got.status != http.StatusCreated {
-		t.Errorf("the client comes again: %+v", got)
+		t.Errorf("the retry got %+v, want 201", got)
 	}
 }
 

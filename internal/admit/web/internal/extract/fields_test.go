@@ -64,9 +64,9 @@ func TestKeys_ManyXMLAttributes(t *testing.T) {
 
 	start := "<r" + strings.Repeat(` a=">"`, 2*maxFields)
 	if got, err := key(start + ` order="42"/>`); got != "42" {
-		t.Errorf("the same order: %q, %v", got, err)
+		t.Errorf("the same order: got %q, %v; want 42", got, err)
 	}
 	if got, err := key(start + ` order="43"/>`); reasonOf(err) != admit.BadKey {
-		t.Errorf("another order: %q, %v", got, err)
+		t.Errorf("another order: got %q, %v; want the reason BadKey", got, err)
 	}
 }

@@ -108,7 +108,7 @@ func TestJSONHash_EqualOnlyForEqualDocuments(t *testing.T) {
 	} {
 		want, _ := jsonHash(equal[0])
 		if other, ok := seen[want]; ok {
-			t.Errorf("%s and %s have the same hash", other, equal[0])
+			t.Errorf("%s and %s have the same hash, want different hashes", other, equal[0])
 		}
 		seen[want] = equal[0]
 
@@ -149,14 +149,14 @@ func FuzzJSON(f *testing.F) {
 		switch {
 		case json.Unmarshal([]byte(body), &text) == nil:
 			if text.ID != got && text.ID != "" {
-				t.Fatalf("%q gave %q, encoding/json has %q", body, got, text.ID)
+				t.Fatalf("%q gave %q, want %q as in encoding/json", body, got, text.ID)
 			}
 		case json.Unmarshal([]byte(body), &number) == nil:
 			if _, err := fmt.Sscan(got, &same); err != nil || same != number.ID && number.ID != 0 {
-				t.Fatalf("%q gave %q, encoding/json has %v", body, got, number.ID)
+				t.Fatalf("%q gave %q, want %v as in encoding/json", body, got, number.ID)
 			}
 		case json.NewDecoder(strings.NewReader(strings.TrimPrefix(body, "\ufeff"))).Decode(new(json.RawMessage)) != nil:
-			t.Fatalf("%q is not JSON, but gave %q", body, got)
+			t.Fatalf("%q is not JSON, but gave %q; want an error", body, got)
 		}
 	})
 }
@@ -177,11 +177,11 @@ func TestJSON_RandomEncodings(t *testing.T) {
 				first = got
 			}
 			if got != first {
-				t.Fatalf("%s gave %q, another encoding %q", body, got, first)
+				t.Fatalf("%s gave %q, want %q as for another encoding", body, got, first)
 			}
 		}
 		if other, taken := values[first]; taken {
-			t.Fatalf("%q and %q both give %q", resource, other, first)
+			t.Fatalf("%q and %q both give %q, want different values", resource, other, first)
 		}
 		values[first] = resource
 	}

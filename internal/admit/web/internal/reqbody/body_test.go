@@ -45,10 +45,12 @@ func TestBody_ArrivesInPieces(t *testing.T) {
 				r.ContentLength = announced
 				got, err := Bytes(r)
 				if err != nil || !bytes.Equal(got, sent) {
-					t.Errorf("%d bytes, %s, announced %d: %d, %v", size, name, announced, len(got), err)
+					t.Errorf("%d bytes, %s, announced %d: Bytes returned %d bytes, %v; want the bytes that were sent",
+						size, name, announced, len(got), err)
 				}
 				if again, err := io.ReadAll(r.Body); err != nil || !bytes.Equal(again, sent) {
-					t.Errorf("%d bytes, %s, announced %d: read again %d, %v", size, name, announced, len(again), err)
+					t.Errorf("%d bytes, %s, announced %d: a second read returned %d bytes, %v; want the bytes that were sent",
+						size, name, announced, len(again), err)
 				}
 			}
 		}
@@ -58,7 +60,7 @@ func TestBody_ArrivesInPieces(t *testing.T) {
 func TestNextBufferSize_KnownLengthIsAllocatedAboutOnce(t *testing.T) {
 	for _, length := range []int64{1, smallBody - 1, smallBody} {
 		if size := nextBufferSize(0, length, length); size != length+1 {
-			t.Errorf("%d bytes: the first buffer has %d", length, size)
+			t.Errorf("%d bytes: the first buffer has %d, want %d", length, size, length+1)
 		}
 	}
 }
@@ -93,17 +95,18 @@ func TestReadAll_BufferFollowsWhatHasArrived(t *testing.T) {
 				Reader: io.MultiReader(bytes.NewReader(body[:c.sent]), failingReader{end}),
 				check: func(arrived, room int) {
 					if arrived+room > max(smallBody, 4*arrived) {
-						t.Fatalf("%+v: %d bytes have reserved %d", c, arrived, arrived+room)
+						t.Fatalf("%+v: %d bytes have reserved %d, want at most %d", c, arrived, arrived+room, max(smallBody, 4*arrived))
 					}
 				},
 			}
 
 			data, err := defaultScope.readAll(source, int64(c.announced))
 			if !bytes.Equal(data, body[:c.sent]) || !errors.Is(cmp.Or(err, io.EOF), end) {
-				t.Errorf("%+v, then %v: got %d bytes, %v", c, end, len(data), err)
+				t.Errorf("%+v, then %v: got %d bytes, %v; want the bytes that were sent, and that error unless it is io.EOF", c, end, len(data), err)
 			}
 			if c.sent == c.announced && cap(data) != c.sent+1 || cap(data) > max(smallBody, 4*c.sent) {
-				t.Errorf("%+v: the buffer has %d bytes", c, cap(data))
+				t.Errorf("%+v: the buffer has %d bytes, want at most %d, and one more than was sent if that length was announced",
+					c, cap(data), max(smallBody, 4*c.sent))
 			}
 		}
 	}

@@ -23,7 +23,7 @@ func setBudget(t *testing.T, n int64) {
 	t.Cleanup(func() {
 		SetBudget(DefaultBudget)
 		if used := bodyBudget.used.Load(); used != 0 {
-			t.Errorf("%d bytes are still reserved after all requests", used)
+			t.Errorf("%d bytes are still reserved after all requests, want 0", used)
 		}
 	})
 }
@@ -41,7 +41,7 @@ func TestBudget_ThousandWaiters(t *testing.T) {
 		buffered += body.n
 	}
 	if buffered != DefaultBudget/2 {
-		t.Errorf("%d bytes were prefetched", buffered)
+		t.Errorf("%d bytes were prefetched, want %d", buffered, DefaultBudget/2)
 	}
 
 	// Bodies that a fingerprint needs get the rest. The others must not wait.
@@ -58,7 +58,7 @@ func TestBudget_ThousandWaiters(t *testing.T) {
 	for _, length := range []int64{smallBody, -1} {
 		small, _ := uploadRequest(smallBody)
 		if small.ContentLength = length; !mayWait(t, small) {
-			t.Errorf("a small request with the length %d may not wait", length)
+			t.Errorf("a small request with the length %d may not wait, want it to be allowed to", length)
 		}
 	}
 }
@@ -106,7 +106,7 @@ func TestBudget_PrefetchReadsNoMoreThanItReserves(t *testing.T) {
 	r, body := uploadRequest(1 << 20)
 	r.ContentLength = 1000
 	if err := prefetch(t, r, DefaultLimit); err != nil || body.n > smallBody+1 {
-		t.Errorf("%d bytes were prefetched outside the budget; %v", body.n, err)
+		t.Errorf("prefetched %d bytes, %v; want at most %d and no error", body.n, err, smallBody+1)
 	}
 }
 

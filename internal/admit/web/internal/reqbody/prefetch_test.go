@@ -48,14 +48,14 @@ func TestPrefetch(t *testing.T) {
 			t.Errorf("%s: prefetch failed: %v", name, err)
 		}
 		if ahead := body.n > 0; ahead != c.ahead {
-			t.Errorf("%s: read ahead: %v", name, ahead)
+			t.Errorf("%s: read ahead: %v, want %v", name, ahead, c.ahead)
 		}
 		got, err := io.ReadAll(r.Body)
 		if string(got) != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: %d bytes, %v; want %d, %v", name, len(got), err, len(c.want), c.err)
 		}
 		if err := r.Body.Close(); err != nil || body.closed != 1 {
-			t.Errorf("%s: closed %d times, %v", name, body.closed, err)
+			t.Errorf("%s: closed %d times, %v; want once, without an error", name, body.closed, err)
 		}
 	}
 	r := httptest.NewRequest(http.MethodGet, "/", nil)

@@ -52,22 +52,22 @@ func TestWatch_OptionalInterfaces(t *testing.T) {
 		_, flushes := watched.(http.Flusher)
 		_, hijacks := watched.(http.Hijacker)
 		if flushes != c.flushes || hijacks != c.hijacks {
-			t.Errorf("%T: flushes %v, hijacks %v", c.w, flushes, hijacks)
+			t.Errorf("%T: flushes %v, hijacks %v; want %v and %v", c.w, flushes, hijacks, c.flushes, c.hijacks)
 		}
 	}
 	watched := Watch(all).Writer()
 	if n, err := watched.(io.ReaderFrom).ReadFrom(strings.NewReader("abc")); n != 3 || err != nil || all.read() != "abc" {
-		t.Errorf("ReadFrom of the writer within was not used: %d, %v", n, err)
+		t.Errorf("ReadFrom returned %d, %v; want 3 bytes, copied by ReadFrom of the inner writer", n, err)
 	}
 	if err := watched.(http.Pusher).Push("/x", nil); err != nil {
 		t.Errorf("Push: %v", err)
 	}
 	watched = Watch(plain).Writer()
 	if n, err := watched.(io.ReaderFrom).ReadFrom(strings.NewReader("abc")); n != 3 || err != nil {
-		t.Errorf("copied %d, %v", n, err)
+		t.Errorf("ReadFrom returned %d, %v; want 3 and no error", n, err)
 	}
 	if err := watched.(http.Pusher).Push("/x", nil); !errors.Is(err, http.ErrNotSupported) {
-		t.Errorf("Push: %v", err)
+		t.Errorf("Push returned %v, want ErrNotSupported", err)
 	}
 }
 
@@ -103,11 +103,11 @@ func TestWatch_WrappedHijacker(t *testing.T) {
 	o := Watch(unwrappingWriter{fullWriter{httptest.NewRecorder()}})
 	w := o.Writer()
 	if _, _, err := http.NewResponseController(w).Hijack(); err != nil || !o.hijacked {
-		t.Errorf("%v, hijacked %v", err, o.hijacked)
+		t.Errorf("Hijack returned %v, and hijacked is %v; want nil and true", err, o.hijacked)
 	}
 	o = Watch(struct{ http.ResponseWriter }{httptest.NewRecorder()})
 	if _, _, err := http.NewResponseController(o.Writer()).Hijack(); !errors.Is(err, http.ErrNotSupported) || o.hijacked {
-		t.Errorf("without any: %v", err)
+		t.Errorf("without a Hijacker: Hijack returned %v, and hijacked is %v; want ErrNotSupported and false", err, o.hijacked)
 	}
 }
 

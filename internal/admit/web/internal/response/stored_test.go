@@ -20,7 +20,7 @@ func TestStoredResponse_Format(t *testing.T) {
 		t.Errorf("marshal: %q, want %q", got, text)
 	}
 	if got, ok := parseStored([]byte(text)); !ok || !reflect.DeepEqual(got, want) {
-		t.Errorf("parseStored: %+v, %v", got, ok)
+		t.Errorf("parseStored returned %+v, %v; want %+v, true", got, ok, want)
 	}
 }
 
@@ -34,7 +34,7 @@ func TestParseStored_IgnoresUnknownAttributesAndCookies(t *testing.T) {
 func TestParseStored_OtherResults(t *testing.T) {
 	for _, text := range []string{"", "HTTP", "HTTP 200", "HTTP 7\r\n\r\n", "HTTP 2000\r\n\r\n", "HTTP OK\r\n\r\n", `{"a":1}`} {
 		if got, ok := parseStored([]byte(text)); ok {
-			t.Errorf("%q is parsed as %+v", text, got)
+			t.Errorf("%q is parsed as %+v, want it refused", text, got)
 		}
 	}
 }
