@@ -67,7 +67,7 @@ func wantStoredResult(err error, i int) error {
 }
 
 func TestSharedStatement_Claims(t *testing.T) {
-	onDistant(t, distantPostgres, func(t *testing.T, db *database) {
+	onDistant(t, func(t *testing.T, db *database) {
 		const keys, aheadOfClock = 120, 9_000_000_000_000_000
 		backend := db.backend()
 		holdOf := func(i int) driver.Hold {
@@ -107,7 +107,7 @@ func TestSharedStatement_Claims(t *testing.T) {
 }
 
 func TestSharedStatement_RenewalsAndReleases(t *testing.T) {
-	onDistant(t, distantPostgres, func(t *testing.T, db *database) {
+	onDistant(t, func(t *testing.T, db *database) {
 		const keys = 120
 		backend := db.backend()
 		holds := make([]driver.Hold, keys)

@@ -82,8 +82,12 @@ func startDistant() (*sqltest.Distant, error) {
 var distantPostgres = sqltest.Share(startDistant)
 
 // onDistant is like onEachDriver, on a shared server that is milliseconds away and slow to commit.
-func onDistant(t *testing.T, shared func() (*sqltest.Distant, error), test func(t *testing.T, db *database)) {
+func onDistant(t *testing.T, test func(t *testing.T, db *database)) {
 	t.Parallel()
+	runOnDistant(t, distantPostgres, test)
+}
+
+func runOnDistant(t *testing.T, shared func() (*sqltest.Distant, error), test func(t *testing.T, db *database)) {
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			sqltest.Require(t, "postgres")
