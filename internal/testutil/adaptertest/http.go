@@ -242,6 +242,11 @@ type reply struct {
 	err    error
 }
 
+// String is for failure messages. Without it, fmt prints the address of the unexported error.
+func (r reply) String() string {
+	return fmt.Sprintf("{status:%d header:%v body:%s err:%v}", r.status, r.header, r.body, r.err)
+}
+
 func (s *service) do(ctx context.Context, method, target string, header http.Header, body io.Reader) reply {
 	r, err := http.NewRequestWithContext(ctx, method, s.url+target, body)
 	if err != nil {
