@@ -45,8 +45,7 @@
 // errors. Error texts are not exported, because they may quote keys. The description has the class
 // of the error and, if it is known, the cause in fixed words: Redis's error code, PostgreSQL's
 // SQLSTATE, a network error, "no reply", "connections busy", "too few replicas", "master failed",
-// "circuit breaker open" or
-// "nodes quarantined".
+// "circuit breaker open" or "nodes quarantined".
 //
 // # Names
 //
