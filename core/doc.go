@@ -49,8 +49,8 @@
 //
 // Conflicting leases on a key never overlap, as long as the backend keeps its data and clocks run at
 // the same rate to within 1 % and 2 ms. Only the owner can release or extend a lock. A lease ends by
-// this process's clock, counted from before the request was sent, whether or not Redis replies. Its
-// context is then canceled, and it is never revived.
+// this process's clock, counted from before the request was sent, whether or not the backend
+// replies. Its context is then canceled, and it is never revived.
 //
 // Every lease has a fencing token that is greater than the earlier ones on its key, even after the
 // server has lost its data, unless its clock was set back. A lease that a fallback grants without
@@ -65,8 +65,9 @@
 // flight by then. No lock can prevent that. A database that rejects old fencing tokens can, if every
 // holder records its token before it reads.
 //
-// A Redis that fails over to a replica without the lock allows a second holder. [RedLock] and
-// [WithReplicas] make that less likely, and fencing tokens detect it.
+// A backend that fails over to a replica without the lock allows a second holder. [RedLock],
+// [WithReplicas] or PostgreSQL's synchronous standby makes that less likely, and fencing tokens
+// detect it.
 //
 // Neither a lock nor a fencing token stops a retry from repeating work that was committed just
 // before a crash. Only a unique record in the work's own transaction does; see package sqllock.

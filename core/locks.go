@@ -78,8 +78,8 @@ const (
 
 // New returns an engine that stores its locks in b. opts are the defaults for every Acquire.
 //
-// New succeeds while Redis is down. It contacts no server, except for the nodes of a [RedLock]. It
-// returns [ErrInvalidOption] if an option or the backend's configuration is invalid.
+// New succeeds while the backend is down. It contacts no server, except for the nodes of a
+// [RedLock]. It returns [ErrInvalidOption] if an option or the backend's configuration is invalid.
 func New(b Backend, opts ...Option) (*Locks, error) {
 	if b == nil {
 		return nil, driver.Invalid("New", "nil", "a Backend")

@@ -24,8 +24,8 @@
 // server: a wrong configuration, an exhausted connection pool, missing permissions, too few
 // replicas for [core.WithReplicas], a migrating Cluster slot or a RedLock quarantine.
 //
-// If Redis restarts empty and is back before the breaker opens, leases end with [core.ErrLost], as
-// without a fallback.
+// If the backend loses its data and is back before the breaker opens, leases end with
+// [core.ErrLost], as without a fallback.
 //
 // A probe takes a lock of its own. The breaker closes when one succeeds, or when two in a row fail
 // without evidence of an outage.

@@ -25,7 +25,7 @@ const maxClaims = 3
 // 16 MiB, by the rules of [core.Once]. The first caller gets the decoded value too, so that all
 // callers get the same.
 //
-// Once works at every isolation level, and needs neither a lease nor Redis.
+// Once works at every isolation level, and needs neither a lease nor a backend.
 //
 // Any error or panic rolls tx back, unless it is [Managed], and nothing is remembered: the next call
 // runs fn. Besides the errors of fn and the driver, Once returns:

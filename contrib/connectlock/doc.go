@@ -14,7 +14,7 @@
 //
 // It works with the Connect, gRPC and gRPC-Web protocols, and needs connect v1.16.2 or newer. Keys,
 // statuses, stored responses and owner tokens are those of package grpclock, so connect and grpc-go
-// servers on one Redis exclude each other and replay each other's responses.
+// servers on one backend exclude each other and replay each other's responses.
 //
 // Put the interceptor after recovery and authentication. It locks every method unless [WithMethods]
 // or [PerMethod] restricts it. Health checks and reflection run without a lock.

@@ -18,7 +18,7 @@
 // [Duplicate submissions].
 //
 // Keys and stored responses are the same as in the other HTTP adapters, so a fiber and a gin service
-// on one Redis exclude each other and replay each other's responses.
+// on one backend exclude each other and replay each other's responses.
 //
 // # Placement
 //

@@ -151,7 +151,7 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 }
 
 func TestPage_SQL(t *testing.T) {
-	blocks := pageBlocks(t, "sql", 4)
+	blocks := pageBlocks(t, "sql", 5)
 	create, grant, list, free := blocks[0], blocks[1], blocks[2], blocks[3]
 
 	onEachDriver(t, func(t *testing.T, db *database) {
@@ -179,6 +179,21 @@ func TestPage_SQL(t *testing.T) {
 		if next := acquire(t, db.engine(core.WithPrefix("shop:lock:")), "order:42"); next.Fence() <= held.Fence() {
 			t.Errorf("fencing token %d after %d", next.Fence(), held.Fence())
 		}
+	})
+}
+
+func TestPage_SlowStatements(t *testing.T) {
+	sessions := strings.TrimRight(pageBlocks(t, "sql", 5)[4], ";\n")
+	onEachDriver(t, func(t *testing.T, db *database) {
+		lease := acquire(t, db.engine(), "k")
+		blocker := db.begin(`SELECT FROM latchkit_locks FOR UPDATE`)
+		defer blocker.Rollback()
+		go lease.Complete(t.Context(), nil, time.Hour) // it is repeated until it is stored
+
+		ofThisTest := strings.Replace(sessions, "'latchkit'", "'"+db.name+"'", 1)
+		testwait.Until(t, "a session that waits for a lock", func() bool {
+			return db.queryInt(`SELECT count(*) FROM (`+ofThisTest+`) s WHERE wait_event_type = 'Lock' AND blocked_by <> '{}'`) > 0
+		})
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/echolock"
 )
 
@@ -57,4 +58,10 @@ func TestEcho_ErrorHandler(t *testing.T) {
 	wantEqual(t, "the status of completed", second.status, http.StatusConflict)
 	wantEqual(t, "completed", strings.TrimSpace(second.body), `{"code":"already_done"}`)
 	wantEqual(t, "X-Should-Retry", second.header.Get("X-Should-Retry"), "false")
+
+	closed, err := core.New(core.Local())
+	wantError(t, err, nil)
+	wantError(t, closed.Close(t.Context()), nil)
+	core.SetDefault(closed)
+	wantEqual(t, "unavailable", strings.TrimSpace(client.do(http.MethodPost, "/orders/43/ship", "").body), `{"code":"try_again"}`)
 }
