@@ -62,7 +62,7 @@ type Level string
 // The levels.
 const (
 	AtRoute  Level = "route"
-	AtGroup  Level = "group"
+	AtGroup  Level = "group" // the group is /g, so the route's Path must begin with that
 	AtRouter Level = "router"
 )
 

@@ -72,6 +72,12 @@ func failIfMissing(t *testing.T) {
 
 // mount calls h.Mount. A missing key function or option fails only this test.
 func (h HTTP) mount(t *testing.T, routes ...Route) http.Handler {
+	for _, route := range routes {
+		if route.Level == AtGroup && !strings.HasPrefix(route.Path, "/g/") {
+			t.Fatalf("the path of a route at AtGroup is %q, want one that begins with /g/", route.Path)
+		}
+	}
+
 	defer failIfMissing(t)
 	return namingMissing(h).Mount(t, routes...)
 }
