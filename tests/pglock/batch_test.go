@@ -59,9 +59,11 @@ func resultOf(i int) []byte {
 
 func wantStoredResult(err error, i int) error {
 	var busy *core.NotAcquiredError
-	want := resultOf(i)
-	if !errors.As(err, &busy) || !busy.Completed || string(busy.Result) != string(want) || (busy.Result == nil) != (want == nil) {
-		return fmt.Errorf("got error %w and %#v, want a completion with the result %q", err, busy, want)
+	if !errors.As(err, &busy) || !busy.Completed {
+		return fmt.Errorf("got error %w, want a completion", err)
+	}
+	if want := resultOf(i); string(busy.Result) != string(want) || (busy.Result == nil) != (want == nil) {
+		return fmt.Errorf("got the result %#v, want %#v", busy.Result, want)
 	}
 	return nil
 }
@@ -95,8 +97,10 @@ func TestSharedStatement_Claims(t *testing.T) {
 			switch {
 			case i%3 == 0 && (err != nil || grant.Fence != h.Fence):
 				return fmt.Errorf("got %+v and error %w, want the fencing token %d", grant, err, h.Fence)
-			case i%3 == 1 && (!errors.As(err, &busy) || busy.Completed || busy.Fingerprint != h.Fingerprint):
-				return fmt.Errorf("got error %w and %#v, want a holder with the fingerprint %q", err, busy, h.Fingerprint)
+			case i%3 == 1 && (!errors.As(err, &busy) || busy.Completed):
+				return fmt.Errorf("got error %w, want a holder", err)
+			case i%3 == 1 && busy.Fingerprint != h.Fingerprint:
+				return fmt.Errorf("the holder has the fingerprint %q, want %q", busy.Fingerprint, h.Fingerprint)
 			case i%3 == 2:
 				return wantStoredResult(err, i)
 			}
