@@ -51,6 +51,34 @@ func (h *health) noteUse(now time.Time) {
 	}
 }
 
+// awaitSentinelDials waits for the latest refresh and probe of a Sentinel client, until the deadline
+// at most. The user closes the client next. In go-redis 9.22 and older, a dial that is still running
+// then subscribes to a sentinel again, and nothing ends that subscription.
+func (h *health) awaitSentinelDials(deadline time.Time) {
+	if h == nil || h.master == nil {
+		return
+	}
+
+	var dials []chan struct{}
+	if done := h.master.refreshed.Load(); done != nil {
+		dials = append(dials, *done)
+	}
+	h.mu.Lock()
+	if h.latest != nil {
+		dials = append(dials, h.latest.done)
+	}
+	h.mu.Unlock()
+
+	timeout := time.After(time.Until(deadline))
+	for _, done := range dials {
+		select {
+		case <-done:
+		case <-timeout:
+			return
+		}
+	}
+}
+
 // startProbe starts a probe, unless the latest one is still current.
 func (h *health) startProbe() { h.currentProbe() }
 

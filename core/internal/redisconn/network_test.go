@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/internal/redisstore"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -188,6 +189,57 @@ func TestClose_WhileDialing(t *testing.T) {
 	if hang.Err() != nil {
 		t.Error("Close has waited for the dial")
 	}
+}
+
+// go-redis 9.22 and older subscribe to a sentinel again if the Dialer runs after the client was
+// closed, and nothing ends that subscription. So the store's own dials must end first.
+func TestClose_WaitsForSentinelDials(t *testing.T) {
+	t.Parallel()
+	const distance = 100 * time.Millisecond
+	set := redistest.StartSentinel(t, 0, 1)
+	master := set.Master().Addr()
+
+	// start returns a store whose pool has a connection. The store's own dials of the master call delay.
+	start := func(t testing.TB, delay func()) (_ *redisstore.Store, dialed *atomic.Bool) {
+		var isWarm atomic.Bool
+		dialed = new(atomic.Bool)
+		rdb := set.NewClient(func(o *redis.FailoverOptions) {
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if addr == master && isWarm.Load() {
+					delay()
+					defer dialed.Store(true)
+				}
+				return new(net.Dialer).DialContext(ctx, network, addr)
+			}
+		})
+		// In go-redis 9.24, commands and pipelines have separate pools.
+		must(t, rdb.Ping(t.Context()).Err())
+		_, err := rdb.Pipelined(t.Context(), func(p redis.Pipeliner) error { return p.Ping(t.Context()).Err() })
+		must(t, err)
+		isWarm.Store(true)
+		return open(t, rdb), dialed
+	}
+
+	tests := timedTests{}
+	for name, beginDial := range map[string]func(testing.TB, *redisstore.Store){
+		"the master's address": func(t testing.TB, s *redisstore.Store) { acquire(t, s, hold(driver.NewOwner())) },
+		"a probe":              func(_ testing.TB, s *redisstore.Store) { s.StartProbe() },
+	} {
+		tests[name] = func(t testing.TB) {
+			store, dialed := start(t, func() { time.Sleep(distance) })
+			beginDial(t, store)
+			must(t, store.Close())
+			if !dialed.Load() {
+				t.Error("Close has returned before the dial ended")
+			}
+		}
+		tests[name+" hangs"] = func(t testing.TB) {
+			store, _ := start(t, func() { <-t.Context().Done() })
+			beginDial(t, store)
+			within(t, 500*time.Millisecond+noTimeout, func() { must(t, store.Close()) })
+		}
+	}
+	runConcurrently(t, tests)
 }
 
 func TestClient_Closed(t *testing.T) {

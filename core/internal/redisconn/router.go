@@ -3,6 +3,7 @@ package redisconn
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -81,8 +82,16 @@ func (rt *Router) Subscribe(channel string, wake func(message string)) (stop fun
 // CanSubscribe reports whether [Router.Subscribe] can be expected to deliver messages.
 func (rt *Router) CanSubscribe() bool { return rt.watcher.works() && !rt.hooks.rewritesKeys() }
 
-// Close closes the pub/sub connection, unless it still has subscribers.
-func (rt *Router) Close() error { return rt.watcher.close() }
+// Close closes the pub/sub connection, unless it still has subscribers. It also waits for the
+// router's own dials through a Sentinel client. Both together take replyTimeout at most.
+func (rt *Router) Close() error {
+	deadline := time.Now().Add(replyTimeout)
+	err := rt.watcher.close()
+	if rt.entry != nil {
+		rt.entry.health.awaitSentinelDials(deadline)
+	}
+	return err
+}
 
 // route sets the routing fields of r and returns the node through which to send it.
 func (rt *Router) route(r *Request) (*node, error) {

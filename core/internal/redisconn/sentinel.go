@@ -20,6 +20,8 @@ type sentinelMaster struct {
 
 	addr        atomic.Pointer[string]    // nil until it is known
 	nextRefresh atomic.Pointer[time.Time] // nil: at once
+	// refreshed is closed when the latest refresh has ended. It is nil before the first.
+	refreshed atomic.Pointer[chan struct{}]
 }
 
 const (
@@ -37,7 +39,10 @@ func (m *sentinelMaster) refresh(now time.Time) {
 		return
 	}
 
+	done := make(chan struct{})
+	m.refreshed.Store(&done)
 	go func() {
+		defer close(done)
 		if conn, err := connect(m.dial); err == nil {
 			m.remember(conn.RemoteAddr())
 			_ = conn.Close()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	_ "embed"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -78,6 +79,13 @@ var markerScript string
 
 // Name implements [driver.Backend].
 func (n *redisNode) Name() string { return n.name }
+
+// Close implements [driver.Backend].
+func (n *redisNode) Close() error {
+	markers := make(chan error, 1)
+	go func() { markers <- n.markers.Close() }() // in parallel, because each may take half a second
+	return errors.Join(n.Store.Close(), <-markers)
+}
 
 // Acquire implements [Node].
 func (n *redisNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/storetest"
 )
 
 // heldBy returns an error unless all servers have k in h's name.
@@ -128,6 +129,56 @@ func TestRedis_PromotedReplicaCountsAsDataLoss(t *testing.T) {
 			return fmt.Errorf("got %w", err)
 		}
 		return nil
+	})
+}
+
+// The probes of a RedLock have a store of their own, which also dials in the background.
+func TestRedis_CloseWaitsForSentinelDials(t *testing.T) {
+	t.Parallel()
+	const distance = 100 * time.Millisecond
+	set := redistest.StartSentinel(t, 0, 1)
+	master := set.Master().Addr()
+
+	// start returns a node whose pool has a connection. The node's own dials of the master call delay.
+	start := func(t testing.TB, delay func()) (_ Node, dialed *atomic.Bool) {
+		var isWarm atomic.Bool
+		dialed = new(atomic.Bool)
+		rdb := set.NewClient(func(o *redis.FailoverOptions) {
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				if addr == master && isWarm.Load() {
+					delay()
+					defer dialed.Store(true)
+				}
+				return new(net.Dialer).DialContext(ctx, network, addr)
+			}
+		})
+		// In go-redis 9.24, commands and pipelines have separate pools.
+		storetest.Must(t, rdb.Ping(t.Context()).Err())
+		_, err := rdb.Pipelined(t.Context(), func(p redis.Pipeliner) error { return p.Ping(t.Context()).Err() })
+		storetest.Must(t, err)
+		isWarm.Store(true)
+
+		node := Redis([]redis.UniversalClient{rdb})[0]
+		_, err = node.Recall(t.Context())
+		storetest.Must(t, err)
+		return node, dialed
+	}
+
+	storetest.RunConcurrently(t, storetest.TimedTests{
+		"a slow dial": func(t testing.TB) {
+			node, dialed := start(t, func() { time.Sleep(distance) })
+			storetest.Must(t, node.Close())
+			if !dialed.Load() {
+				t.Error("Close has returned before the dial ended")
+			}
+		},
+		"the dials of both stores hang": func(t testing.TB) {
+			node, _ := start(t, func() { <-t.Context().Done() })
+			if _, err := node.Acquire(t.Context(), hold(driver.NewOwner())); !errors.Is(err, ErrForgot) {
+				t.Fatalf("Acquire returned %v, want ErrForgot from a node that was never enrolled", err)
+			}
+			storetest.Within(t, 950*time.Millisecond, func() { storetest.Must(t, node.Close()) }) // one wait, not two
+		},
 	})
 }
 
