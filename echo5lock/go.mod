@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.0.0-20261226212531-c4efce0d1e5e
+	github.com/latchkit/latchkit v0.0.0-20261226232556-c1d54a34928a
 )
 
 require (
