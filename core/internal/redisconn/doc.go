@@ -64,8 +64,8 @@
 //   - The sentinels' replies are in the text of the error: TestSentinel_PasswordIsMissing,
 //     TestNoOutage_WrongSetup.
 //   - ReplicaOnly shows only in the reply READONLY: TestSentinel_ClientOfReplicas.
-//   - In 9.22 and older, the Dialer of a closed client opens a subscription that never ends:
-//     TestClose_WaitsForSentinelDials.
+//   - In 9.22 and older, the Dialer of a closed client opens a subscription that never ends, so
+//     Close waits for the router's own dials: TestClose_WaitsForSentinelDials.
 //
 // Cluster:
 //

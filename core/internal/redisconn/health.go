@@ -52,8 +52,8 @@ func (h *health) noteUse(now time.Time) {
 }
 
 // awaitSentinelDials waits for the latest refresh and probe of a Sentinel client, until the deadline
-// at most. The user closes the client next. In go-redis 9.22 and older, a dial that is still running
-// then subscribes to a sentinel again, and nothing ends that subscription.
+// at most. The user closes the client next. In go-redis 9.22 and older, a dial that overlaps the
+// client's Close subscribes to a sentinel again, and nothing ends that subscription.
 func (h *health) awaitSentinelDials(deadline time.Time) {
 	if h == nil || h.master == nil {
 		return

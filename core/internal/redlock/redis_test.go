@@ -132,7 +132,7 @@ func TestRedis_PromotedReplicaCountsAsDataLoss(t *testing.T) {
 	})
 }
 
-// The probes of a RedLock have a store of their own, which also dials in the background.
+// A node has a second store for its marker, which also dials in the background.
 func TestRedis_CloseWaitsForSentinelDials(t *testing.T) {
 	t.Parallel()
 	const distance = 100 * time.Millisecond
