@@ -92,7 +92,13 @@ func (q *queue) do(c *call, deadline time.Time) (reply, error) {
 		case <-timer.C:
 		}
 
-		if err := q.giveUp(c, isFinal); err != nil {
+		err := q.giveUp(c, isFinal)
+		select {
+		case <-c.done: // it was finished meanwhile, perhaps by a failed dial and without being sent
+			return c.reply, c.err
+		default:
+		}
+		if err != nil {
 			return reply{}, err
 		}
 		timer.Reset(time.Until(deadline))

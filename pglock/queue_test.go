@@ -1,9 +1,14 @@
 package pglock
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core/driver"
 )
 
 // The tests with a server are in tests/pglock. These check the choices that timing hides there.
@@ -91,4 +96,24 @@ func TestQueue_LeavesCallsForConnectingWorkers(t *testing.T) {
 	// Nothing is left for a worker that would find the lane full.
 	q.push(acquireLane, claimKind, 0, "e", "f", "g")
 	q.wantBatches(t, "e f g")
+}
+
+// A dial that one call has started can fail at the deadline of a later call. Whichever comes first,
+// that call has met the outage, and was never sent.
+func TestQueue_DialFailsAtTheDeadline(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for round := range 1000 { // the order of two timers is random
+			q := &queue{workers: maxConnections, outage: driver.ErrUnsent, outageAt: time.Now()}
+			time.AfterFunc(callTimeout, func() {
+				q.mu.Lock()
+				defer q.mu.Unlock()
+				q.handleConnectErrorLocked(driver.ErrUnsent)
+			})
+
+			_, err := q.do(&call{lane: acquireLane}, time.Now().Add(callTimeout))
+			if !errors.Is(err, driver.ErrUnsent) || !driver.IsOutage(err) {
+				t.Fatalf("round %d: the call got error %v, want the outage of the dial", round, err)
+			}
+		}
+	})
 }
