@@ -17,6 +17,8 @@ type node struct {
 	breaker *gobreaker.TwoStepCircuitBreaker[struct{}] // called only with backend.mu held
 	state   atomic.Int64                               // the breaker's state, readable without a lock
 
+	writeBacks chan struct{} // has an element for each call of writeBack that is in flight
+
 	// Used only by tryRecover, which never runs concurrently with itself.
 	lastResyncFailed      bool
 	lastProbeInconclusive bool
@@ -63,7 +65,13 @@ func (b *Backend) nodeLocked(name string) *node {
 		return n
 	}
 
-	n := &node{backend: b, name: name, changedAt: time.Now(), drainWatchers: map[*func(string)]struct{}{}}
+	n := &node{
+		backend:       b,
+		name:          name,
+		writeBacks:    make(chan struct{}, maxWriteBacks),
+		changedAt:     time.Now(),
+		drainWatchers: map[*func(string)]struct{}{},
+	}
 	settings := b.settings.breaker
 	settings.IsSuccessful, settings.IsExcluded = nil, nil // classify applies them
 	settings.OnStateChange = n.stateChangedLocked

@@ -68,6 +68,9 @@ func (own *hold) isInChainOf(h driver.Hold) bool {
 	}
 }
 
+// remaining returns the time until the hold or its completion expires. It is always positive.
+func (own *hold) remaining() time.Duration { return max(time.Until(own.expires), time.Millisecond) }
+
 // extendTo moves the expiry to t, unless it is later already.
 func (own *hold) extendTo(t time.Time) {
 	if t.After(own.expires) {

@@ -29,7 +29,8 @@ var errReleaseTimeout = errcause.NoReply.Mark(fmt.Errorf("%w: the backend did no
 // be stored yet, and the engine repeats the call until it can.
 //
 // It returns within [driver.TripLimit] even during a resync, or if a custom backend blocks. The
-// release then goes on in the background.
+// release then goes on in the background. A repeated completion may take a second longer, because
+// only a few of them are sent at a time.
 func (b *Backend) Release(ctx context.Context, h driver.Hold, after driver.After) (others bool, err error) {
 	if h.Parked {
 		return b.callRelease(ctx, h, after)
@@ -57,7 +58,11 @@ func (b *Backend) releaseWithTimeout(ctx context.Context, h driver.Hold, after d
 		others, err = b.releaseAndUnlock(ctx, n, h, after)
 	})
 
-	timer := time.NewTimer(releaseTimeout)
+	timeout := releaseTimeout
+	if isWriteBack(after) {
+		timeout += writeBackTimeout // or the engine would never see a slow server's success
+	}
+	timer := time.NewTimer(timeout)
 	defer timer.Stop()
 	select {
 	case <-done:
@@ -101,10 +106,13 @@ func (b *Backend) freeAndUnlock(ctx context.Context, n *node, own *hold, h drive
 // completeAndUnlock is a release with a completion, on a node that is available. The completion
 // stays queued until the remote backend has replied.
 func (b *Backend) completeAndUnlock(ctx context.Context, n *node, own *hold, h driver.Hold, after driver.After) (others bool, err error) {
-	isFirstCall := !after.Late
 	state, _, _ := b.releaseLocalLocked(ctx, own, h, after) // the remote backend's result counts
 	b.queueReleaseLocked(n, h, after)
 	b.mu.Unlock()
+
+	if isWriteBack(after) {
+		return b.writeBack(ctx, n, h, false)
+	}
 
 	if state != stored {
 		after.Late = true // stores the completion even if the remote backend does not have the hold
@@ -113,7 +121,7 @@ func (b *Backend) completeAndUnlock(ctx context.Context, n *node, own *hold, h d
 
 	// The first refusal of a local hold's completion is not final. The key's remote holder may be
 	// an abandoned attempt that is being rolled back.
-	if state == localOnly && isFirstCall && !isReleased(err) {
+	if state == localOnly && !isReleased(err) {
 		return others, driver.ErrLater
 	}
 	return others, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -38,7 +37,7 @@ func (n *node) isResyncingLocked() bool { return n.resync != nil && n.resync.err
 // backend's mutex while it waits.
 func (n *node) resyncLocked() error {
 	b := n.backend
-	keys := slices.Collect(maps.Keys(b.holds.byKey))
+	keys := b.holds.keysWithLocksFirst() // a lease must not wait for the write-back of a long outage
 	run := &resyncRun{pending: make(map[string]chan struct{}, len(keys))}
 	for _, key := range keys {
 		run.pending[key] = nil
@@ -138,22 +137,20 @@ func (n *node) unsyncedHolds(key string) []hold {
 	return append(ended, live...)
 }
 
-// resyncHold sends the release of an ended hold, or stores a live one. own is a copy.
+// resyncHold sends the completion or release of an ended hold, or stores a live one. own is a copy.
 func (n *node) resyncHold(own *hold) error {
 	b, ctx := n.backend, context.Background()
-	remaining := max(time.Until(own.expires), time.Millisecond)
 	own.Replicas = 0 // calls for the key are waiting
 
+	if own.isCompleted() {
+		return n.resyncCompletion(own)
+	}
 	if own.hasEnded() {
-		own.after.Keep = min(own.after.Keep, remaining)
 		_, err := b.releaseRemote(ctx, n, own.Hold, own.after, true)
-		if len(own.after.Result) > largeResult {
-			return nil // a large result must not fail the resync; the engine repeats it
-		}
 		return err
 	}
 
-	own.TTL = remaining
+	own.TTL = own.remaining()
 	_, err := b.extendRemote(ctx, n, own.Hold)
 	if isPermanentRefusal(err) {
 		// Other processes can take the key from now on, so the lease cannot continue.
@@ -162,6 +159,18 @@ func (n *node) resyncHold(own *hold) error {
 		b.mu.Unlock()
 	}
 	return err
+}
+
+// resyncCompletion sends a completion once, and returns an error only if the node is down. The
+// engine repeats what is not stored, so the resync must not retry it too.
+func (n *node) resyncCompletion(own *hold) error {
+	_, err := n.backend.writeBack(context.Background(), n, own.Hold, true)
+
+	wasSent := err != driver.ErrLater
+	if wasSent && driver.IsOutage(err) && len(own.after.Result) <= largeResult {
+		return err
+	}
+	return nil
 }
 
 // isPermanentRefusal reports whether a healthy backend will never accept a hold, for example

@@ -125,6 +125,28 @@ func (t *holdTable) of(key string) iter.Seq[*hold] {
 	}
 }
 
+// keysWithLocksFirst returns all prefixed keys. Those that have only completions come last.
+func (t *holdTable) keysWithLocksFirst() []string {
+	var locked, completed []string
+	for key := range t.byKey {
+		if t.hasOnlyCompletions(key) {
+			completed = append(completed, key)
+		} else {
+			locked = append(locked, key)
+		}
+	}
+	return append(locked, completed...)
+}
+
+func (t *holdTable) hasOnlyCompletions(key string) bool {
+	for own := range t.of(key) {
+		if !own.isCompleted() {
+			return false
+		}
+	}
+	return true
+}
+
 // hasUnsynced reports whether the remote backend may not know everything about key's holds.
 func (t *holdTable) hasUnsynced(key driver.Key) bool {
 	holds := t.byKey[key.String()]
