@@ -56,7 +56,9 @@ func newLocks(ctx context.Context, db *sql.DB, dsn string) (*core.Locks, error) 
 }
 
 func newLocksBesidePool(pool *pgxpool.Pool) (*core.Locks, error) {
-	return core.New(pglock.Backend("pgx", stdlib.RegisterConnConfig(pool.Config().ConnConfig)), core.WithPrefix("shop:lock:"))
+	config := pool.Config().ConnConfig // a copy
+	config.Tracer = nil                // a tracer would log owner tokens and stored responses
+	return core.New(pglock.Backend("pgx", stdlib.RegisterConnConfig(config)), core.WithPrefix("shop:lock:"))
 }
 
 // connectorDriver opens every connection through one connector, and ignores the string.
@@ -67,6 +69,7 @@ func (d connectorDriver) Open(string) (driver.Conn, error)               { retur
 
 // Call it once, because a name can be registered only once.
 func newLocksWithPassword(config pgx.ConnConfig, password func(context.Context) (string, error)) (*core.Locks, error) {
+	config.Tracer = nil // a tracer would log owner tokens and stored responses
 	connector := stdlib.GetConnector(config, stdlib.OptionBeforeConnect(func(ctx context.Context, c *pgx.ConnConfig) (err error) {
 		if c.Password, err = password(ctx); err != nil {
 			return errors.New("fetch the password: " + err.Error()) // not wrapped, or its failed dial would count as an outage
@@ -182,19 +185,32 @@ func TestPage_SQL(t *testing.T) {
 	})
 }
 
+// The query finds each kind of statement, although PostgreSQL shows only the first 1,024 bytes of it.
 func TestPage_SlowStatements(t *testing.T) {
 	sessions := strings.TrimRight(pageBlocks(t, "sql", 5)[4], ";\n")
-	onEachDriver(t, func(t *testing.T, db *database) {
-		lease := acquire(t, db.engine(), "k")
-		blocker := db.begin(`SELECT FROM latchkit_locks FOR UPDATE`)
-		defer blocker.Rollback()
-		go lease.Complete(t.Context(), nil, time.Hour) // it is repeated until it is stored
+	for name, call := range map[string]func(context.Context, *core.Locks, *core.Lease){
+		"Acquire":  func(ctx context.Context, locks *core.Locks, _ *core.Lease) { locks.Acquire(ctx, "other") },
+		"Extend":   func(ctx context.Context, _ *core.Locks, lease *core.Lease) { lease.Extend(ctx, time.Hour) },
+		"Complete": func(ctx context.Context, _ *core.Locks, lease *core.Lease) { lease.Complete(ctx, nil, time.Hour) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			onEachDriver(t, func(t *testing.T, db *database) {
+				locks := db.engine()
+				lease := acquire(t, locks, "k")
+				defer lease.Release(t.Context())
+				must(t, acquire(t, locks, "other").Release(t.Context()))
+				blocker := db.begin(`SELECT FROM latchkit_locks FOR UPDATE`)
+				defer blocker.Rollback()
+				var blockerPID int
+				must(t, blocker.QueryRow(`SELECT pg_backend_pid()`).Scan(&blockerPID))
 
-		ofThisTest := strings.Replace(sessions, "'latchkit'", "'"+db.name+"'", 1)
-		testwait.Until(t, "a session that waits for a lock", func() bool {
-			return db.queryInt(`SELECT count(*) FROM (`+ofThisTest+`) s WHERE wait_event_type = 'Lock' AND blocked_by <> '{}'`) > 0
+				go call(t.Context(), locks, lease)
+				testwait.Until(t, "a session that waits for the blocker", func() bool {
+					return db.queryInt(`SELECT count(*) FROM (`+sessions+`) s WHERE wait_event_type = 'Lock' AND $1 = ANY (blocked_by)`, blockerPID) > 0
+				})
+			})
 		})
-	})
+	}
 }
 
 func TestPage_ConnectionString(t *testing.T) {
