@@ -4,7 +4,8 @@
 //
 // The tests in testdata/shop run the other blocks, all in one executable. A line such as
 // "//docs:block README.md ginlock.Idempotency(" in one of them stands for the block of that page that
-// contains the text. The flag -shop.run selects among these tests.
+// contains the text, and "//docs:part" for one declaration or paragraph of such a block. The flag
+// -shop.run selects among these tests.
 //
 // The program of docs/production.md runs as a process, with testdata/production as the reader's code.
 package docs

@@ -83,6 +83,20 @@ func TestProduction_StoppingTheTracerFirstLosesSpans(t *testing.T) {
 	}
 }
 
+func TestProduction_ShutdownWithASilentCollector(t *testing.T) {
+	t.Parallel()
+	collector, err := net.Listen("tcp", "127.0.0.1:0") // it accepts no connection
+	must(t, err)
+	defer collector.Close()
+
+	service := newDeployment(t, "postgres").start("OTEL_EXPORTER_OTLP_ENDPOINT=http://" + collector.Addr().String())
+	service.terminate(t)
+	service.wait(t)
+	if out, want := service.out.String(), "stop the tracer: context deadline exceeded"; !strings.Contains(out, want) {
+		t.Errorf("the service printed %q, want %q", out, want)
+	}
+}
+
 // Open streams use up the time of both servers. Payments that finish after that are still stored.
 func TestProduction_ShutdownWithOpenStreams(t *testing.T) {
 	t.Parallel()
@@ -185,7 +199,7 @@ func buildProduction(t *testing.T) string {
 	}
 
 	toTest := strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen", `":9090"`, "docGRPC",
-		"15*time.Second", "grace(15*time.Second)")
+		`":9464"`, "docMetrics", `:9465"`, `"+docDebugPort`, "15*time.Second", "grace(15*time.Second)")
 	variants := map[string]map[string]string{}
 	for name, main := range map[string]string{
 		"postgres": onPostgres, "redis": onRedis, "enginefirst": stopFirst("the engine"), "tracerfirst": stopFirst("the tracer"),
@@ -197,15 +211,17 @@ func buildProduction(t *testing.T) string {
 
 // A deployment is the servers around the program.
 type deployment struct {
-	t                  *testing.T
-	variant            string
-	env                []string
-	httpAddr, grpcAddr string
-	conn               *grpc.ClientConn
+	t                      *testing.T
+	variant                string
+	env                    []string
+	httpAddr, grpcAddr     string
+	metricsAddr, debugPort string
+	conn                   *grpc.ClientConn
 
 	url       string
 	db        *sql.DB
-	locks     *core.Locks // another engine on the program's backend
+	redis     *redistest.Server // nil unless it is the backend
+	locks     *core.Locks       // another engine on the program's backend
 	collector *otlptest.Receiver
 
 	started sync.Map      // the keys whose work has begun
@@ -216,6 +232,7 @@ func newDeployment(t *testing.T, variant string) *deployment {
 	t.Helper()
 	d := &deployment{
 		t: t, variant: variant, httpAddr: "127.0.0.1" + freePort(t), grpcAddr: "127.0.0.1" + freePort(t),
+		metricsAddr: "127.0.0.1" + freePort(t), debugPort: freePort(t),
 		url: startPostgres(t), collector: otlptest.Start(t), finish: make(chan struct{}),
 	}
 	work := httptest.NewServer(http.HandlerFunc(d.serveWork))
@@ -223,6 +240,7 @@ func newDeployment(t *testing.T, variant string) *deployment {
 	d.env = []string{
 		"DATABASE_URL=" + d.url, "OTEL_EXPORTER_OTLP_ENDPOINT=http://" + d.collector.Addr,
 		"DOC_LISTEN=" + d.httpAddr, "DOC_GRPC=" + d.grpcAddr, "DOC_WORK=" + work.URL,
+		"DOC_METRICS=" + d.metricsAddr, "DOC_DEBUG_PORT=" + d.debugPort,
 	}
 
 	var err error
@@ -234,7 +252,8 @@ func newDeployment(t *testing.T, variant string) *deployment {
 	t.Cleanup(func() { _ = d.conn.Close() })
 
 	if variant == "redis" {
-		addr := redistest.Start(t).Addr()
+		d.redis = redistest.Start(t)
+		addr := d.redis.Addr()
 		d.env, d.locks = append(d.env, "DOC_REDIS="+addr), newShopLocks(t, addr)
 		return d
 	}
@@ -263,9 +282,10 @@ func (d *deployment) exec(statement string) {
 	must(d.t, err)
 }
 
+// start runs an instance. env overrides the deployment's settings.
 func (d *deployment) start(env ...string) process {
 	d.t.Helper()
-	return startService(d.t, d.httpAddr, exec.Command(buildProduction(d.t), d.variant), append(env, d.env...)...)
+	return startService(d.t, d.httpAddr, exec.Command(buildProduction(d.t), d.variant), slices.Concat(d.env, env)...)
 }
 
 // beginPayments returns when a payment over HTTP, one over gRPC and the job are running.

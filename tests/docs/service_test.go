@@ -2,6 +2,7 @@ package docs
 
 import (
 	"bytes"
+	"context"
 	"io"
 	"net"
 	"net/http"
@@ -103,7 +104,12 @@ func TestStreams_HaveMaxHold(t *testing.T) {
 
 // postPayment returns the status of a payment, or 0 if it got no response. key may be empty.
 func postPayment(t *testing.T, listen, order, key string) (status int) {
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://ada:secret@"+listen+"/orders/"+order+"/pay", nil)
+	return post(t.Context(), t, "http://ada:secret@"+listen+"/orders/"+order+"/pay", key)
+}
+
+// post is like postPayment, for any URL. The client leaves when ctx ends.
+func post(ctx context.Context, t *testing.T, url, key string) (status int) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, nil)
 	if err != nil {
 		t.Error(err)
 		return 0

@@ -10,6 +10,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -20,7 +21,9 @@ import (
 //
 // It names a page, or a Go file with a package comment, and text that occurs in exactly one of its Go
 // blocks. The block sees the test's variables, and the test sees those that the block declares.
-var blockDirective = regexp.MustCompile(`^\s*//docs:block (\S+) (.+)$`)
+//
+// With //docs:part, it stands for only the [block.part] that begins with that text.
+var blockDirective = regexp.MustCompile(`^\s*//docs:(block|part) (\S+) (.+)$`)
 
 // splice replaces each directive in a Go file with its block, and adds the imports that the blocks need.
 // It returns the new text and the blocks. A block that is a whole file is left to the caller.
@@ -32,9 +35,12 @@ func splice(file, text string) (string, []block, error) {
 		if directive == nil {
 			continue
 		}
-		b, err := findBlock(directive[1], directive[2])
+		b, err := findBlock(directive[2], directive[3])
 		if err != nil {
 			return "", nil, fmt.Errorf("%s:%d: %w", file, i+1, err)
+		}
+		if directive[1] == "part" {
+			b = b.part(directive[3])
 		}
 		if !b.isFile() {
 			lines[i] = b.lineDirective() + b.text + useVariables(b.text) + fmt.Sprintf("//line %s:%d", file, i+2)
@@ -47,6 +53,22 @@ func splice(file, text string) (string, []block, error) {
 }
 
 func (b block) isFile() bool { return strings.HasPrefix(b.text, "package ") }
+
+// part returns the declaration, or the paragraph of statements, whose first line contains text. It ends
+// at a blank line, unless the line after that is indented more deeply than the first.
+func (b block) part(text string) block {
+	lines := strings.SplitAfter(b.text, "\n")
+	depth := func(i int) int { return len(lines[i]) - len(strings.TrimLeft(lines[i], "\t")) }
+
+	first := slices.IndexFunc(lines, func(line string) bool { return strings.Contains(line, text) })
+	end := first + 1
+	for end < len(lines)-1 && (lines[end] != "\n" || depth(end+1) > depth(first)) {
+		end++
+	}
+
+	b.line, b.text = b.line+first, strings.Join(lines[first:end], "")
+	return b
+}
 
 // findBlock returns the only Go block of a file that contains text.
 func findBlock(file, text string) (block, error) {
@@ -139,7 +161,7 @@ func addImports(file, text string, blocks []block) (string, error) {
 	var added strings.Builder
 	for _, b := range blocks {
 		code := lineComment.ReplaceAllString(b.text, "")
-		for name, importPath := range imports {
+		for name, importPath := range importsOf(code) {
 			if !b.isFile() && !imported[name] && usesPackage(code, name) {
 				imported[name] = true
 				fmt.Fprintf(&added, "; import %s %q", name, importPath)

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -13,13 +14,15 @@ import (
 // imports are the packages that a fragment may name without importing them.
 var imports = map[string]string{
 	"cmp": "cmp", "context": "context", "errors": "errors", "fmt": "fmt", "http": "net/http", "httptest": "net/http/httptest", "regexp": "regexp",
-	"log": "log", "slog": "log/slog", "sql": "database/sql", "strconv": "strconv", "strings": "strings", "testing": "testing", "time": "time", "os": "os",
+	"log": "log", "slices": "slices", "slog": "log/slog", "sql": "database/sql", "strconv": "strconv", "strings": "strings", "testing": "testing", "time": "time", "os": "os",
 	"gin": "github.com/gin-gonic/gin", "echo": "github.com/labstack/echo/v4", "echo5": "github.com/labstack/echo/v5", "redis": "github.com/redis/go-redis/v9",
 	"grpc": "google.golang.org/grpc", "credentials": "google.golang.org/grpc/credentials", "gobreaker": "github.com/sony/gobreaker/v2",
 	"otel": "go.opentelemetry.io/otel", "sdktrace": "go.opentelemetry.io/otel/sdk/trace",
 	"attribute": "go.opentelemetry.io/otel/attribute", "propagation": "go.opentelemetry.io/otel/propagation", "resource": "go.opentelemetry.io/otel/sdk/resource",
 	"otelgin": instrumentation + "github.com/gin-gonic/gin/otelgin", "otelecho": instrumentation + "github.com/labstack/echo/otelecho",
-	"otelgrpc":      instrumentation + "google.golang.org/grpc/otelgrpc",
+	"otelgrpc":  instrumentation + "google.golang.org/grpc/otelgrpc",
+	"status":    "google.golang.org/grpc/status",
+	"sdkmetric": "go.opentelemetry.io/otel/sdk/metric", "otelprom": "go.opentelemetry.io/otel/exporters/prometheus",
 	"otlptracegrpc": "go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc",
 	"core":          module + "/core", "locktest": module + "/core/locktest", "ginlock": module + "/ginlock",
 	"echolock": module + "/echolock", "echo5lock": module + "/echo5lock", "httplock": module + "/httplock", "grpclock": module + "/grpclock",
@@ -33,6 +36,15 @@ var imports = map[string]string{
 	"gocron": "github.com/go-co-op/gocron/v2", "gocronlock": module + "/contrib/gocronlock",
 	"signal": "os/signal", "syscall": "syscall", "io": "io", "json": "encoding/json", "sync": "sync", "rand": "crypto/rand",
 	"cron": "github.com/robfig/cron/v3", "miniredis": "github.com/alicebob/miniredis/v2",
+}
+
+// importsOf returns imports, with the package rand that text needs.
+func importsOf(text string) map[string]string {
+	paths := maps.Clone(imports)
+	if strings.Contains(text, "rand.Perm(") {
+		paths["rand"] = "math/rand/v2"
+	}
+	return paths
 }
 
 const (
@@ -170,7 +182,7 @@ func usesPackage(text, pkg string) bool {
 func addHeader(pkg, text string) (string, error) {
 	var head strings.Builder
 	fmt.Fprintf(&head, "package %s\n\nimport (\n", pkg)
-	for name, path := range imports {
+	for name, path := range importsOf(text) {
 		if usesPackage(text, name) {
 			fmt.Fprintf(&head, "\t%s %q\n", name, path)
 		}

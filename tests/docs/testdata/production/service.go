@@ -1,10 +1,12 @@
-// The reader's part of the program in docs/production.md. Its routes are those of docs/echo.md.
+// The reader's part of the program in docs/production.md. Its routes are those of docs/echo.md,
+// and the payment of docs/payments.md.
 package main
 
 import (
 	"cmp"
 	"context"
 	"database/sql"
+	"log"
 	"net/http"
 	"os"
 	"time"
@@ -19,7 +21,17 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
-var docRedis, docListen, docGRPC = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN"), os.Getenv("DOC_GRPC")
+var (
+	docRedis, docListen, docGRPC = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN"), os.Getenv("DOC_GRPC")
+	docMetrics, docDebugPort     = os.Getenv("DOC_METRICS"), os.Getenv("DOC_DEBUG_PORT")
+)
+
+// db is the pool that payOnce uses.
+var db *sql.DB
+
+//docs:part docs/payments.md var errAlreadyPaid
+
+//docs:part docs/payments.md func payOnce(
 
 // grace lets a test shorten the time for requests in flight.
 func grace(documented time.Duration) time.Duration {
@@ -48,7 +60,8 @@ func work(ctx context.Context) error {
 
 func runJobs(ctx context.Context) error { return cmp.Or(work(ctx), ctx.Err()) }
 
-func newRouter(*sql.DB) http.Handler {
+func newRouter(pool *sql.DB) http.Handler {
+	db = pool
 	e := echo.New()
 	auth := func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
@@ -59,6 +72,14 @@ func newRouter(*sql.DB) http.Handler {
 	//docs:block docs/echo.md as set by auth
 	//docs:block docs/echo.md work(c.Request().Context())
 	//docs:block docs/echo.md e.HTTPErrorHandler
+	e.POST("/orders/:order/charge", func(c echo.Context) error {
+		receipt, err := payOnce(c.Request().Context(), c.Param("order"))
+		if err != nil {
+			log.Print(err)
+			return err
+		}
+		return c.JSON(http.StatusCreated, receipt)
+	}, echolock.ByParam("order"))
 	e.GET("/stream", func(c echo.Context) error {
 		c.Response().Flush()
 		<-c.Request().Context().Done()

@@ -17,12 +17,11 @@ import (
 
 	"github.com/gin-gonic/gin"
 	"github.com/labstack/echo/v4"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/redis/go-redis/v9"
 	"go.opentelemetry.io/otel"
 	metricnoop "go.opentelemetry.io/otel/metric/noop"
 	"go.opentelemetry.io/otel/propagation"
-	sdkmetric "go.opentelemetry.io/otel/sdk/metric"
-	"go.opentelemetry.io/otel/sdk/metric/metricdata"
 	"go.opentelemetry.io/otel/trace/noop"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
@@ -34,23 +33,27 @@ import (
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/grpclock"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
+
+//docs:part docs/production.md func startTelemetry(
 
 // runTraced is the main function of a service that follows the guide. Its spans have been sent when it
 // returns. What serve sets up keeps this service's provider, so a second service may run inside it.
 func runTraced(ctx context.Context, rdb *redis.Client, serve func(*core.Locks)) error {
 	defer otel.SetTracerProvider(noop.NewTracerProvider())
+	defer otel.SetMeterProvider(metricnoop.NewMeterProvider())
 	defer otel.SetTextMapPropagator(propagation.NewCompositeTextMapPropagator())
+	registry := prometheus.NewRegistry() // as in a new process
+	prometheus.DefaultRegisterer, prometheus.DefaultGatherer = registry, registry
 
-	//docs:block docs/observability/README.md otlptracegrpc.New(
-	{
-		//docs:block docs/observability/README.md otellock.New(
-		if err != nil {
-			return err
-		}
-		serve(locks)
-		return locks.Close(context.WithoutCancel(ctx))
-	}
+	//docs:part docs/production.md provider, err := startTelemetry(
+	defer provider.Shutdown(ctx)
+
+	backend := core.Redis(rdb)
+	//docs:part docs/production.md tracer := otellock.New(
+	serve(locks)
+	return locks.Close(ctx)
 }
 
 func startCollector(t *testing.T) *otlptest.Receiver {
@@ -193,17 +196,6 @@ func describeAcquires(receiver *otlptest.Receiver) string {
 	return strings.Join(lines, "\n")
 }
 
-func TestTracingSetup_FlushesAfterSIGTERM(t *testing.T) {
-	receiver := startCollector(t)
-	ctx, sigterm := context.WithCancel(t.Context())
-	defer sigterm()
-	wantError(t, runTraced(ctx, redistest.Start(t).Client(), func(locks *core.Locks) {
-		wantError(t, core.Do(ctx, locks, "order:42", func(context.Context) error { sigterm(); return nil }), nil)
-	}), nil)
-	wantEqual(t, "acquire spans", len(receiver.Spans("lock.acquire")), 1)
-	wantEqual(t, "release spans", len(receiver.Spans("lock.release")), 1)
-}
-
 func TestTracingSetup_KeepsTLS(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	wantError(t, err, nil)
@@ -232,6 +224,32 @@ func TestTracingSetup_KeepsTLS(t *testing.T) {
 	wantEqual(t, "the first byte sent to the collector", <-firstByte, tlsHandshake)
 }
 
+func TestTracingSetup_FilterDropsTheSpanOfAStandby(t *testing.T) {
+	receiver, rdb := startCollector(t), redistest.Start(t).Client()
+	startPods(t, core.Redis(rdb))
+	release := hold(t, "jobs")
+	countWork(0)
+
+	wantError(t, runTraced(t.Context(), rdb, func(*core.Locks) {
+		//docs:block docs/observability/README.md otellock.WithFilter(
+		standby, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"), core.WithTracer(tracer))
+		wantError(t, err, nil)
+		defer standby.Close(t.Context())
+
+		led := make(chan error, 1)
+		go func() { led <- core.Lead(t.Context(), standby, "jobs", work, core.WithName("jobs")) }()
+		testwait.Until(t, "the standby to wait", func() bool {
+			info, err := standby.Inspect(t.Context(), "jobs")
+			return err == nil && info.Waiters > 0
+		})
+		release()
+		wantError(t, <-led, nil)
+	}), nil)
+
+	// Lead's first attempt does not wait.
+	wantEqual(t, "acquires", describeAcquires(receiver), "shop: jobs contended")
+}
+
 func TestTracingSetup_AlertFilterExcludesJobs(t *testing.T) {
 	page, err := os.ReadFile("../../../../docs/observability/README.md")
 	wantError(t, err, nil)
@@ -242,10 +260,6 @@ func TestTracingSetup_AlertFilterExcludesJobs(t *testing.T) {
 	excluded := regexp.MustCompile("^(?:" + string(filter[1]) + ")$") // as Prometheus anchors it
 
 	startCollector(t)
-	reader := sdkmetric.NewManualReader()
-	otel.SetMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)))
-	defer otel.SetMeterProvider(metricnoop.NewMeterProvider())
-
 	ctx := t.Context()
 	countWork(0)
 	wantError(t, runTraced(ctx, redistest.Start(t).Client(), func(locks *core.Locks) {
@@ -255,17 +269,18 @@ func TestTracingSetup_AlertFilterExcludesJobs(t *testing.T) {
 		send(ctx, shop, "/orders/42/pay", "", "User", "ada", "Idempotency-Key", "k1")
 	}), nil)
 
-	var collected metricdata.ResourceMetrics
-	wantError(t, reader.Collect(ctx, &collected), nil)
+	families, err := prometheus.DefaultGatherer.Gather()
+	wantError(t, err, nil)
 	isExcluded := map[string]bool{}
-	for _, scope := range collected.ScopeMetrics {
-		for _, m := range scope.Metrics {
-			if m.Name != "latchkit.acquire.duration" && m.Name != "latchkit.hold.ttl_ratio" {
-				continue
-			}
-			for _, point := range m.Data.(metricdata.Histogram[float64]).DataPoints {
-				name, _ := point.Attributes.Value("latchkit.name")
-				isExcluded[name.AsString()] = excluded.MatchString(name.AsString())
+	for _, family := range families {
+		if name := family.GetName(); name != "latchkit_acquire_duration_seconds" && name != "latchkit_hold_ttl_ratio" {
+			continue
+		}
+		for _, series := range family.GetMetric() {
+			for _, label := range series.GetLabel() {
+				if label.GetName() == "latchkit_name" {
+					isExcluded[label.GetValue()] = excluded.MatchString(label.GetValue())
+				}
 			}
 		}
 	}

@@ -54,10 +54,6 @@ func TestEngines_KeepThePrefix(t *testing.T) {
 			//docs:block docs/time.md core.WithAsyncRelease(
 			return locks, err
 		},
-		"observability": func() (*core.Locks, error) {
-			//docs:block docs/observability/README.md otellock.New(
-			return locks, err
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			engine, err := open()
