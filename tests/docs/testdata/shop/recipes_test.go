@@ -17,9 +17,11 @@ import (
 
 	"github.com/alicebob/miniredis/v2"
 	"github.com/gin-gonic/gin"
+	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // withPods runs test on two pods with a fake clock.
@@ -139,6 +141,66 @@ func TestLimitByPlan_NeedsRedis(t *testing.T) {
 	_, section, _ := strings.Cut(string(page), "## Concurrent requests for each user")
 	introduction, _, _ := strings.Cut(section, "```")
 	wantEqual(t, "the recipe says that it needs Redis", strings.Contains(introduction, "needs Redis"), true)
+}
+
+func TestLimitWithLocks(t *testing.T) {
+	for backend, start := range map[string]func(*testing.T){"postgres": startPodsOnPostgres, "redlock": startPodsOnRedLock} {
+		t.Run(backend, func(t *testing.T) {
+			start(t)
+			const limit = 3
+			r, pod := gin.New(), 0
+			request := func(user string, running int) *httptest.ResponseRecorder {
+				pod = 1 - pod
+				return send(onPod(t.Context(), pod), r, "/"+strconv.Itoa(running), "", "User", user)
+			}
+
+			// Each of ada's requests sends the next one, so that they all run at once.
+			rejections := 0
+			r.POST("/:running", limitWithLocks(userHeader, limit, tooManyRequests), func(c *gin.Context) {
+				running, _ := strconv.Atoi(c.Param("running"))
+				switch {
+				case c.GetHeader("User") != "ada":
+				case running < limit:
+					wantEqual(t, "a request within the limit", request("ada", running+1).Code, http.StatusOK)
+				case running == limit:
+					resp := request("ada", running+1)
+					wantEqual(t, "a request over the limit", resp.Code, http.StatusTooManyRequests)
+					wantEqual(t, "Retry-After", resp.Header().Get("Retry-After"), "1")
+					wantEqual(t, "another user", request("bob", 1).Code, http.StatusOK)
+					rejections++
+				}
+			})
+
+			wantEqual(t, "the first request", request("ada", 1).Code, http.StatusOK)
+			wantEqual(t, "a request after all have ended", request("ada", 1).Code, http.StatusOK)
+			wantEqual(t, "times that the limit was reached", rejections, 2)
+		})
+	}
+}
+
+func startPodsOnRedLock(t *testing.T) {
+	var nodes []redis.UniversalClient
+	for _, server := range redistest.StartN(t, 3) {
+		nodes = append(nodes, server.Client())
+	}
+	startPods(t, core.RedLock(nodes, core.WithNodeTimeout(time.Second)))
+}
+
+// A Locker that returned neither a lease nor an error would let the request run.
+func TestLimitWithLocks_ZeroRejects(t *testing.T) {
+	r := gin.New()
+	r.POST("/", limitWithLocks(userHeader, 0, tooManyRequests))
+	wantEqual(t, "a request", send(t.Context(), r, "/", "", "User", "ada").Code, http.StatusTooManyRequests)
+}
+
+func TestLimitWithLocks_OutageIsNotARejection(t *testing.T) {
+	server := redistest.Start(t)
+	startPods(t, core.Redis(server.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })))
+	server.Kill()
+
+	r := gin.New()
+	r.POST("/", limitWithLocks(userHeader, 3, tooManyRequests))
+	wantEqual(t, "a request", send(t.Context(), r, "/", "", "User", "ada").Code, http.StatusServiceUnavailable)
 }
 
 func TestEnvelope(t *testing.T) {
