@@ -87,7 +87,7 @@ const (
 	OutcomeReplayed  Outcome = "replayed"  // the key was completed, and the caller got the result
 	OutcomeContended Outcome = "contended" // the key was busy and the caller did not wait, or a transfer token was spent
 	OutcomeTimeout   Outcome = "timeout"   // the wait or the deadline ended, with no backend failure
-	OutcomeCanceled  Outcome = "canceled"  // the context was canceled, or Close ended the Acquire
+	OutcomeCanceled  Outcome = "canceled"  // the context was canceled with no backend failure, or Close ended the Acquire
 	OutcomeError     Outcome = "error"
 )
 

@@ -139,6 +139,7 @@ func (w *waiter) outcome(err error) Outcome {
 
 	busy := asBusy(err)
 	ownDeadline := errors.Is(err, context.DeadlineExceeded) && w.ctx.Err() != nil
+	backendFailed := busy == nil && errors.Is(err, ErrUnavailable)
 	endedByClose := errors.Is(err, ErrClosed) && w.key != nil && w.locks.isClosing() // it began before Close
 	switch {
 	case busy != nil && len(busy.Result) > 0:
@@ -147,7 +148,7 @@ func (w *waiter) outcome(err error) Outcome {
 		return OutcomeContended
 	case ownDeadline && !errors.Is(err, ErrUnavailable):
 		return OutcomeTimeout
-	case errors.Is(err, context.Canceled), endedByClose:
+	case errors.Is(err, context.Canceled) && !backendFailed, endedByClose:
 		return OutcomeCanceled
 	case !errors.Is(err, ErrNotAcquired), errors.Is(err, ErrInvalidOption):
 		return OutcomeError

@@ -47,6 +47,9 @@
 // SQLSTATE, a network error, "no reply", "connections busy", "too few replicas", "master failed",
 // "circuit breaker open" or "nodes quarantined".
 //
+// An acquire whose caller gives up is an error, and not canceled or timeout, if the backend has
+// failed during it or has been silent for at least 100 ms.
+//
 // # Names
 //
 // latchkit.name says which kind of lock it was, and never contains the key. A middleware takes it
