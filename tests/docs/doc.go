@@ -8,6 +8,7 @@
 // -shop.run selects among these tests.
 //
 // The program of docs/production.md runs as a process, with testdata/production as the reader's code.
+// With LATCHKIT_REQUIRE_PROMTOOL=1, promtool evaluates the shipped alerts on its metrics.
 package docs
 
 // root is the repository's root, relative to this package.
