@@ -150,6 +150,9 @@ type ReleaseStart struct {
 
 	// Transferred is set for the release by Lease.Transfer, after which the key stays locked.
 	Transferred bool
+
+	// Overdue is set if WithMaxHold has canceled the context of the lease that is released.
+	Overdue bool
 }
 
 // ReleaseEnd describes how a Release ended.

@@ -305,7 +305,14 @@ func (l *Lease) releaseSpanLocked() *releaseSpan {
 		return nil
 	}
 
-	event := ReleaseStart{Backend: l.locks.backendName, Key: h.Key.Name, Name: h.trace.start.Name, Kind: h.Kind, Mark: h.trace.mark}
+	event := ReleaseStart{
+		Backend: l.locks.backendName,
+		Key:     h.Key.Name,
+		Name:    h.trace.start.Name,
+		Kind:    h.Kind,
+		Mark:    h.trace.mark,
+		Overdue: l.overdue,
+	}
 	return &releaseSpan{locks: l.locks, hold: h.trace, event: event}
 }
 

@@ -33,8 +33,9 @@
 //	error.type               the class of the error, such as unavailable or lost
 //
 // A renewal ends with latchkit.ttl and latchkit.slack, the time left on the lease. A release ends
-// with latchkit.handoff and latchkit.transferred (by Transfer), each if true. If the lock was lost,
-// both have latchkit.reason, such as deleted or expired. Durations are in seconds.
+// with latchkit.handoff, latchkit.transferred (by Transfer) and latchkit.overdue (core.WithMaxHold
+// has canceled the work), each if true. If the lock was lost, both have latchkit.reason, such as
+// deleted or expired. Durations are in seconds.
 //
 // The events latchkit.wait.start and latchkit.wait.end enclose the wait for another holder. A link
 // has the attribute latchkit.link: acquire on a release or renewal, and holder on an acquire that

@@ -310,6 +310,9 @@ func (t *Tracer) ReleaseEnd(ctx context.Context, e core.ReleaseEnd) {
 	if e.Transferred {
 		span.SetAttributes(attrTransferred.Bool(true))
 	}
+	if e.Overdue {
+		span.SetAttributes(attrOverdue.Bool(true))
+	}
 	if e.Err != nil {
 		span.SetAttributes(setError(span, e.Err))
 		setLossReason(span, e.Reason)

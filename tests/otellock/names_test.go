@@ -24,6 +24,7 @@ const (
 	attrReentry       = attribute.Key("latchkit.reentry")
 	attrHandOff       = attribute.Key("latchkit.handoff")
 	attrTransferred   = attribute.Key("latchkit.transferred")
+	attrOverdue       = attribute.Key("latchkit.overdue")
 	attrResumed       = attribute.Key("latchkit.resumed")
 	attrCompleted     = attribute.Key("latchkit.completed")
 	attrMismatch      = attribute.Key("latchkit.mismatch")
