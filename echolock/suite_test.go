@@ -40,6 +40,8 @@ func TestReplay_Header(t *testing.T) { api.RunReplayHeader(t) }
 
 func TestReplay_Fingerprints(t *testing.T) { api.RunFingerprints(t) }
 
+func TestReplay_Uploads(t *testing.T) { api.RunUploads(t) }
+
 func TestReplay_ByParamPanics(t *testing.T) { api.RunReplayByParam(t, "echolock") }
 
 func TestIdempotency(t *testing.T) { api.RunIdempotency(t) }

@@ -23,8 +23,9 @@ func WithFingerprint(key KeyFunc) Option {
 // Not even the method and the path are compared, so routes must not share keys. The option has no
 // effect without WithReplay. Of WithFingerprint and WithoutFingerprint, the last one applies.
 //
-// A response is replayed before the body is read, so a client that is still uploading may see a
-// broken connection.
+// Over HTTP/1, a body of known length is read and discarded before a replay, unless the client waits
+// for "100 Continue". Only a limit outside the lock bounds its size. A client that is still sending a
+// chunked body, or that is rejected, may see a broken connection.
 func WithoutFingerprint() Option {
 	return func(c *config) { c.Fingerprint, c.fingerprint = web.NoFingerprint, nil }
 }

@@ -49,8 +49,8 @@
 //   - A lock on a group or the app does not lock routes that are replaced at run time.
 //   - Under such a lock, a request that matches no route passes through, unless a later middleware,
 //     such as a proxy, could still respond and the key is not a route's parameter.
-//   - With StreamRequestBody, set ReadTimeout, or a stalled upload keeps the key.
-//   - A rejection or replay that leaves a streamed body unread closes the connection.
+//   - With StreamRequestBody, set ReadTimeout, or a stalled upload keeps the key or delays its replay.
+//   - A rejection or replay closes the connection if the body is streamed and was not buffered.
 //   - The response to an error that [WithSuccess] accepts is not stored if the request has timed out.
 //   - Before fiber v3.7, the timeout's OnTimeout overwrites the handler's response. A late success is
 //     then not replayed, a late failure can count as completed, and a handler that returns during

@@ -2,6 +2,7 @@ package fiberlock
 
 import (
 	"errors"
+	"io"
 	"log/slog"
 	"net/http"
 
@@ -63,6 +64,14 @@ func (x *exchange) FingerprintValue() (string, error) {
 		}
 	}
 	return value, err
+}
+
+// DiscardBody drops the rest of a streamed body before a replay. fasthttp has read any other body,
+// and has already sent "100 Continue" to a client that waits for it.
+func (x *exchange) DiscardBody() {
+	if request := x.c.Request(); request.IsBodyStream() {
+		_, _ = io.Copy(io.Discard, request.BodyStream()) // the response is worth sending anyway
+	}
 }
 
 func (x *exchange) Attach(rec *web.Recorder, r *http.Request) {

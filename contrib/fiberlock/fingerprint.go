@@ -23,8 +23,9 @@ func WithFingerprint(key KeyFunc) Option {
 // Not even the method and the path are compared, so routes must not share keys. The option has no
 // effect without WithReplay. Of WithFingerprint and WithoutFingerprint, the last one applies.
 //
-// A response is replayed before the body is read, so a client that is still uploading may see a
-// broken connection.
+// With StreamRequestBody, a body of known length is read and discarded before a replay, and only
+// ReadTimeout bounds the time for that. A client that is still sending a chunked body, or that is
+// rejected, may see a broken connection.
 func WithoutFingerprint() Option {
 	return func(m *middleware) { m.Fingerprint, m.fingerprint = web.NoFingerprint, nil }
 }

@@ -4,6 +4,7 @@ import (
 	"net/http"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/response"
 )
 
@@ -24,4 +25,28 @@ func (s *Settings) WriteReplay(w http.ResponseWriter, r *http.Request, rejection
 	}
 	admit.MarkRejected(r.Context())
 	return false
+}
+
+// bodyDiscarder is implemented by an [Exchange] whose server is not net/http's.
+type bodyDiscarder interface {
+	// DiscardBody reads and drops what the client is still sending of the body.
+	DiscardBody()
+}
+
+// discardBeforeReplay reads the rest of an upload if the response will be a replay. A server closes
+// a connection that has unread data, so a client or proxy that sends its whole body before it reads
+// would lose the response. A client that is refused must not make the server read its upload.
+//
+// It is not part of WriteReplay, because after a slow body the adapter must first check that its
+// pooled context still serves this request.
+func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rejection *admit.Rejection) {
+	if !reqbody.IsUnbuffered(r) || !response.CanReplay(r, rejection.Stored) {
+		return
+	}
+
+	if discarder, ok := x.(bodyDiscarder); ok {
+		discarder.DiscardBody()
+	} else {
+		reqbody.Discard(w, r)
+	}
 }

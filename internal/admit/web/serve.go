@@ -98,6 +98,7 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 	admission, rejection := s.Enter(r.Context(), request)
 	res.Release() // only a request that waits counts against the budget
 	if rejection != nil {
+		discardBeforeReplay(w, r, x, rejection)
 		return rejection
 	}
 	return s.serveAdmitted(w, r, x, admission)

@@ -10,7 +10,7 @@
 //	TestKeys         keys.go, paths.go, reading.go, optional.go
 //	TestBody         body.go, slowclient.go
 //	TestCooldown     cooldown.go
-//	TestReplay       replay.go, replay_http.go, fingerprint.go
+//	TestReplay       replay.go, replay_http.go, fingerprint.go, upload.go
 //	TestIdempotency  idempotency.go
 //	TestSuccess      success.go, success_http.go, marks.go
 //	TestFailOpen     failopen.go

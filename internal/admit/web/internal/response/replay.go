@@ -31,6 +31,12 @@ func Replay(w http.ResponseWriter, r *http.Request, data []byte, marker string) 
 	return true
 }
 
+// CanReplay reports whether [Replay] would write data as the response to r.
+func CanReplay(r *http.Request, data []byte) bool {
+	stored, ok := parseStored(data)
+	return ok && stored.isDecodableBy(r)
+}
+
 // isDecodableBy reports whether the client of r accepts the encoding of the stored body.
 func (s *storedResponse) isDecodableBy(r *http.Request) bool {
 	if !s.isEncoded() {

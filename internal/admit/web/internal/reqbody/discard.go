@@ -1,0 +1,25 @@
+package reqbody
+
+import (
+	"io"
+	"net/http"
+)
+
+// IsUnbuffered reports whether r has a body of known length that has not been buffered. A body of
+// unknown length does not count, because it may be a stream that ends only after the response.
+func IsUnbuffered(r *http.Request) bool {
+	return r.Body != nil && r.ContentLength > 0 && given(r) == nil
+}
+
+// Discard reads and drops an unbuffered body, at the minimum read rate. It leaves the body alone over
+// HTTP/2, which can end a request without closing its connection, and if the client waits for
+// "100 Continue" before it sends.
+func Discard(w http.ResponseWriter, r *http.Request) {
+	if r.ProtoMajor != 1 || r.Header.Get("Expect") != "" {
+		return
+	}
+
+	body, done := limitReadRate(w, r, maxReadCredit)
+	defer done()
+	_, _ = io.Copy(io.Discard, body) // the response is worth sending anyway
+}
