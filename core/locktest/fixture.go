@@ -128,7 +128,7 @@ func (f *fixture) awaitLease(d time.Duration, got <-chan *core.Lease) *core.Leas
 		}
 		return lease
 	case <-time.After(d):
-		f.Fatalf("not acquired within %v", d)
+		f.Fatalf("the waiter is still waiting after %v, want it to have the lock", d)
 		return nil
 	}
 }

@@ -51,7 +51,7 @@ func testExcludesOthers(f *fixture) {
 
 	other := f.acquire(two, "other")
 	if lease.Remaining() <= 0 || lease.Remaining() > 20*time.Second || time.Until(lease.Deadline()) > 20*time.Second {
-		f.Errorf("remaining %v of 20 s", lease.Remaining())
+		f.Errorf("Remaining is %v and Deadline is in %v, want both within the TTL of 20 s", lease.Remaining(), time.Until(lease.Deadline()))
 	}
 
 	f.release(other)
@@ -96,7 +96,7 @@ func testExpiry(f *fixture) {
 	lease := f.acquire(one, "k", core.WithTTL(shortTTL), core.WithoutRenewal())
 	f.wantEnded(lease, core.ErrLost)
 	if lease.Remaining() != 0 {
-		f.Errorf("remaining %v after the loss", lease.Remaining())
+		f.Errorf("Remaining is %v after the loss, want 0", lease.Remaining())
 	}
 
 	f.want(lease.Extend(f.Context(), time.Second), core.ErrLost)
@@ -110,7 +110,7 @@ func testReleaseAfterExpiry(f *fixture) {
 	second := f.acquire(two, "k", core.WithWait(10*time.Second))
 	err := first.Release(f.Context())
 	if !errors.Is(err, core.ErrLost) && !errors.Is(err, core.ErrNotHeld) {
-		f.Fatalf("release of an expired lease: %v", err)
+		f.Fatalf("Release of an expired lease returned %v, want ErrLost or ErrNotHeld", err)
 	}
 
 	f.wantBusy(one, "k")
@@ -130,7 +130,7 @@ func testRenewal(f *fixture) {
 	for end := time.Now().Add(2 * ttl); time.Now().Before(end); {
 		f.wantBusy(two, "k")
 		if lease.Remaining() <= 0 {
-			f.Fatalf("lost: %v", context.Cause(lease.Context()))
+			f.Fatalf("the lease ended with %v, want it renewed beyond its TTL", context.Cause(lease.Context()))
 		}
 		time.Sleep(ttl / 20)
 	}
@@ -145,13 +145,13 @@ func testExtend(f *fixture) {
 		f.Fatal(err)
 	}
 	if r := lease.Remaining(); r < 50*time.Second || r > time.Minute {
-		f.Errorf("remaining %v after an extension to 1 min", r)
+		f.Errorf("Remaining is %v after an extension to 1 min, want 50 s to 1 min", r)
 	}
 	if err := lease.Extend(f.Context(), time.Second); err != nil {
 		f.Fatal(err)
 	}
 	if r := lease.Remaining(); r < 50*time.Second {
-		f.Errorf("an extension shortened the lease to %v", r)
+		f.Errorf("an extension to 1 s shortened the lease to %v, want at least 50 s left", r)
 	}
 
 	f.want(lease.Extend(f.Context(), time.Millisecond), core.ErrInvalidOption)
@@ -166,7 +166,7 @@ func testExtendAfterRelease(f *fixture) {
 		wg.Go(func() {
 			if err := lease.Extend(f.Context(), time.Minute); err != nil && !errors.Is(err, core.ErrNotHeld) &&
 				!errors.Is(err, core.ErrLost) {
-				f.Errorf("extend while releasing: %v", err)
+				f.Errorf("Extend during Release returned %v, want nil, ErrNotHeld or ErrLost", err)
 			}
 		})
 	}
@@ -185,7 +185,7 @@ func testWaiterWakesOnRelease(f *fixture) {
 		go func() {
 			next, err := two.Acquire(f.Context(), "k", core.WithWait(20*time.Second))
 			if err != nil {
-				f.Errorf("waiter: %v", err)
+				f.Errorf("the waiter got %v, want the released lock", err)
 			}
 			got <- next
 		}()
@@ -194,7 +194,7 @@ func testWaiterWakesOnRelease(f *fixture) {
 		f.release(lease)
 		f.release(<-got)
 		if took := time.Since(start); took > 5*time.Second {
-			f.Errorf("the waiter came %v after the release", took)
+			f.Errorf("the waiter got the lock %v after the release, want at most 5 s", took)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func testWaiterTakesExpiredKey(f *fixture) {
 	expired := f.acquire(one, "k", core.WithTTL(shortTTL), core.WithoutRenewal())
 	next := f.acquire(two, "k", core.WithWait(10*time.Second))
 	if next.Fence() != 0 && next.Fence() <= expired.Fence() {
-		f.Errorf("fence %d after %d", next.Fence(), expired.Fence())
+		f.Errorf("the fencing token is %d, want more than the previous holder's %d", next.Fence(), expired.Fence())
 	}
 
 	f.release(next)
@@ -231,10 +231,10 @@ func testDeadlineEndsWait(f *fixture) {
 		_, err = l.Acquire(f.Context(), "k", core.WithWait(100*time.Millisecond))
 		f.want(err, core.ErrNotAcquired)
 		if errors.Is(err, context.DeadlineExceeded) {
-			f.Errorf("an expired wait is reported as the context's deadline: %v", err)
+			f.Errorf("an expired wait returned %v, want an error that does not match context.DeadlineExceeded", err)
 		}
 		if took := time.Since(start); took < 100*time.Millisecond {
-			f.Errorf("a wait of 100 ms took %v", took)
+			f.Errorf("a wait for a held key ended after %v, want at least its 100 ms", took)
 		}
 	}
 
@@ -251,7 +251,7 @@ func testCancelLeavesNothing(f *fixture) {
 		case err == nil:
 			lease.Release(ctx)
 		case !errors.Is(err, context.Canceled):
-			f.Fatalf("cancelled acquire: %v", err)
+			f.Fatalf("a canceled Acquire returned %v, want a lease or context.Canceled", err)
 		}
 		cancel()
 	}
@@ -273,7 +273,7 @@ func testFencesGrow(f *fixture) {
 			f.Skip("this backend has no fencing tokens")
 		}
 		if lease.Fence() <= last {
-			f.Fatalf("fence %d after %d", lease.Fence(), last)
+			f.Fatalf("the fencing token is %d, want more than the previous holder's %d", lease.Fence(), last)
 		}
 		last = lease.Fence()
 		f.release(lease)
@@ -288,7 +288,7 @@ func testReentrancy(f *fixture) {
 		f.Fatalf("reentrant acquire: %v", err)
 	}
 	if inner.Fence() != outer.Fence() {
-		f.Errorf("fence %d inside %d", inner.Fence(), outer.Fence())
+		f.Errorf("the reentrant lease has the fencing token %d, want the outer lease's %d", inner.Fence(), outer.Fence())
 	}
 	if lease, ok := core.FromContext(inner.Context()); !ok || lease != inner {
 		f.Error("FromContext does not find the innermost lease")
@@ -296,7 +296,8 @@ func testReentrancy(f *fixture) {
 
 	f.release(inner)
 	if err := context.Cause(outer.Context()); err != nil || outer.Remaining() < 2*time.Second {
-		f.Fatalf("the inner release left %v of the outer lease: %v", outer.Remaining(), err)
+		f.Fatalf("after the inner release the outer lease has %v left and the cause %v, want at least 2 s and no cause",
+			outer.Remaining(), err)
 	}
 
 	f.wantBusy(two, "k")
@@ -360,7 +361,7 @@ func testExclusionUnderContention(f *fixture) {
 				}
 				count++
 				if fence := lease.Fence(); fence != 0 && fence <= last {
-					f.Errorf("fence %d after %d", fence, last)
+					f.Errorf("the fencing token is %d, want more than the previous holder's %d", fence, last)
 				} else {
 					last = fence
 				}
@@ -374,7 +375,8 @@ func testExclusionUnderContention(f *fixture) {
 
 	wg.Wait()
 	if overlaps.Load() > 0 || count != goroutines*rounds {
-		f.Errorf("%d overlaps, counted %d of %d", overlaps.Load(), count, goroutines*rounds)
+		f.Errorf("the lock had several holders %d times and protected %d increments, want 0 times and %d increments",
+			overlaps.Load(), count, goroutines*rounds)
 	}
 }
 
@@ -389,7 +391,7 @@ func testArbitraryKeys(f *fixture) {
 	for _, key := range keys {
 		lease := f.acquire(one, key)
 		if lease.Key() != key {
-			f.Errorf("key %q became %q", key, lease.Key())
+			f.Errorf("the lease has the key %q, want %q", lease.Key(), key)
 		}
 		f.wantBusy(two, key)
 		got := make(chan error)
@@ -458,7 +460,7 @@ func testClose(f *fixture) {
 		f.wantEnded(lease, core.ErrClosed)
 	}
 	if _, err := one.Acquire(f.Context(), "k"); !errors.Is(err, core.ErrClosed) {
-		f.Errorf("acquire on a closed engine: %v", err)
+		f.Errorf("Acquire on a closed engine returned %v, want ErrClosed", err)
 	}
 
 	f.wantBusy(two, "k1")
@@ -486,22 +488,22 @@ func testForceRelease(f *fixture) {
 	start := time.Now()
 	f.wantEnded(lease, core.ErrLost)
 	if took := time.Since(start); took > ttl/3+2*time.Second {
-		f.Errorf("the holder was notified after %v; renewals are %v apart", took, ttl/3)
+		f.Errorf("the holder was notified after %v, want at most the renewal interval of %v plus 2 s", took, ttl/3)
 	}
 
 	next := f.acquire(two, "k")
 	if next.Fence() != 0 && next.Fence() <= lease.Fence() {
-		f.Errorf("fence %d after %d", next.Fence(), lease.Fence())
+		f.Errorf("the fencing token is %d, want more than the previous holder's %d", next.Fence(), lease.Fence())
 	}
 
 	f.want(lease.Release(f.Context()), core.ErrLost)
 	f.wantBusy(one, "k")
 	f.release(next)
 	if info, err := one.Inspect(f.Context(), "k"); err != nil || info.Held {
-		f.Errorf("inspect of a free key: %+v, %v", info, err)
+		f.Errorf("Inspect of a free key returned %+v, %v; want it not held", info, err)
 	}
 	if err := one.ForceRelease(f.Context(), "never"); err != nil && !errors.Is(err, core.ErrUnavailable) {
-		f.Errorf("force release of a free key: %v", err)
+		f.Errorf("ForceRelease of a free key returned %v, want nil or ErrUnavailable", err)
 	}
 }
 
@@ -518,10 +520,10 @@ func testInvalidOptions(f *fixture) {
 		"a zero replica timeout":  {core.WithReplicas(1, 0)},
 	} {
 		if _, err := core.New(f.backend, opts...); !errors.Is(err, core.ErrInvalidOption) {
-			f.Errorf("%s: New returned %v", what, err)
+			f.Errorf("%s: New returned %v, want ErrInvalidOption", what, err)
 		}
 		if _, err := locks.Acquire(f.Context(), "k", opts...); !errors.Is(err, core.ErrInvalidOption) {
-			f.Errorf("%s: Acquire returned %v", what, err)
+			f.Errorf("%s: Acquire returned %v, want ErrInvalidOption", what, err)
 		}
 	}
 

@@ -27,7 +27,7 @@ var featureCases = []testCase{
 func testUnsupportedModeNamesReason(f *fixture) {
 	supported := f.supportedModes()
 	if _, ok := supported["exclusive"]; !ok {
-		f.Error("no exclusive holds")
+		f.Error("the backend rejects exclusive locks, want every backend to support them")
 	}
 
 	for name, opts := range lockModes {
@@ -37,7 +37,7 @@ func testUnsupportedModeNamesReason(f *fixture) {
 		_, err := f.engine().Acquire(f.Context(), "k", opts...)
 		f.want(err, core.ErrInvalidOption)
 		if _, reason, _ := strings.Cut(err.Error(), core.ErrInvalidOption.Error()+": "); len(reason) < 20 {
-			f.Errorf("%s: %q names no reason", name, err)
+			f.Errorf("%s: the error is %q, want a reason of at least 20 bytes after ErrInvalidOption", name, err)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func testCooldownInEveryMode(f *fixture) {
 		for other, theirs := range supported {
 			busy := f.wantBusy(two, name, append(theirs, core.WithWait(time.Minute))...)
 			if !busy.Completed || busy.RetryAfter <= 0 || busy.RetryAfter > cooldown {
-				f.Errorf("%s after %s: %+v", other, name, busy)
+				f.Errorf("%s after %s: refusal is %+v, want completed with at most %v left", other, name, busy, cooldown)
 			}
 		}
 		if !canInspect {
@@ -79,7 +79,8 @@ func testCooldownInEveryMode(f *fixture) {
 		info, err := two.Inspect(f.Context(), name)
 		if err != nil || info.Held || !info.Completed || len(info.Holders) != 1 || info.Holders[0].Label != "done" ||
 			info.Holders[0].Remaining <= 0 || info.Holders[0].Remaining > cooldown {
-			f.Errorf("inspect after %s: %+v, %v", name, info, err)
+			f.Errorf(`Inspect in the cooldown of %s returned %+v, %v; want it completed and not held, `+
+				`with one holder that has the label "done" and at most %v left`, name, info, err, cooldown)
 		}
 	}
 
@@ -111,13 +112,15 @@ func testInspect(f *fixture) {
 			info, err := locks.Inspect(f.Context(), name)
 			if err != nil || info.Key != name || info.Backend != f.backend.Name() || !info.Held || info.Completed || info.Foreign ||
 				info.Kind != want || len(info.Holders) != len(labels) || info.Waiters > 0 {
-				f.Fatalf("inspect of %s: %+v, %v", name, info, err)
+				f.Fatalf("Inspect of %q returned %+v, %v; want that key, the backend %q, the kind %v and %d holders, "+
+					"held, not completed or foreign, and without waiters", name, info, err, f.backend.Name(), want, len(labels))
 			}
 			for _, h := range info.Holders {
 				if !slices.Contains(labels, h.Label) || h.Fence != 0 && h.Fence != fences[h.Label] || h.Remaining <= 0 || h.Remaining > ttl ||
 					h.Since.Before(before.Add(-time.Minute)) || h.Since.After(time.Now().Add(time.Minute)) || h.Count != 1 ||
 					h.Here != (locks == one) {
-					f.Errorf("a holder of %s is %+v", name, h)
+					f.Errorf("a holder of %s is %+v; want a label and its fencing token (or 0) from %v, at most %v left, "+
+						"Since within a minute of now, Count 1 and Here %v", name, h, fences, ttl, locks == one)
 				}
 			}
 		}
@@ -125,7 +128,7 @@ func testInspect(f *fixture) {
 			f.release(lease)
 		}
 		if info, err := two.Inspect(f.Context(), name); err != nil || info.Held || len(info.Holders) > 0 {
-			f.Errorf("inspect of %s, which is free: %+v, %v", name, info, err)
+			f.Errorf("Inspect of the released key %q returned %+v, %v; want it not held and without holders", name, info, err)
 		}
 	}
 
@@ -138,7 +141,8 @@ func testInspect(f *fixture) {
 	f.awaitWaiters(two, 1)
 	info, err := two.Inspect(f.Context(), "k")
 	if err != nil || len(info.Line) != 1 || info.Line[0].Label != "waits: for, it" || time.Since(info.Line[0].Since).Abs() > time.Minute {
-		f.Errorf("inspect of a key for which one waits: %+v, %v", info, err)
+		f.Errorf(`Inspect returned %+v, %v; want one waiter in Line, with the label "waits: for, it" and Since within a minute of now`,
+			info, err)
 	}
 
 	f.release(lease)
@@ -161,7 +165,7 @@ func testForceReleaseInEveryMode(f *fixture) {
 		f.wantEnded(lease, core.ErrLost)
 		f.want(lease.Release(f.Context()), core.ErrLost)
 		if next.Fence() != 0 && next.Fence() <= lease.Fence() {
-			f.Errorf("%s: fence %d after %d", name, next.Fence(), lease.Fence())
+			f.Errorf("%s: the fencing token is %d, want more than the previous holder's %d", name, next.Fence(), lease.Fence())
 		}
 		f.release(next)
 	}
@@ -173,7 +177,7 @@ func testAcquireAllOrNone(f *fixture) {
 	_, err := core.AcquireAll(f.Context(), one, []string{"c", "b", "a"})
 	var busy *core.NotAcquiredError
 	if !errors.As(err, &busy) || busy.Key != "b" {
-		f.Fatalf("with one of them held: %v", err)
+		f.Fatalf(`AcquireAll returned %v, want a NotAcquiredError for the held key "b"`, err)
 	}
 
 	for _, key := range []string{"a", "c"} {
@@ -183,7 +187,7 @@ func testAcquireAllOrNone(f *fixture) {
 	f.release(held)
 	all, err := core.AcquireAll(f.Context(), one, []string{"c", "b", "a", "b"}, core.WithWait(5*time.Second))
 	if err != nil || len(all.Leases()) != 3 {
-		f.Fatalf("all: %d leases, %v", len(all.Leases()), err)
+		f.Fatalf("AcquireAll of 3 distinct keys returned %d leases and the error %v, want 3 leases", len(all.Leases()), err)
 	}
 
 	for _, lease := range all.Leases() {
@@ -214,7 +218,7 @@ func testAcquireAllLosesAll(f *fixture) {
 		select {
 		case <-lease.Context().Done():
 		case <-time.After(10 * time.Second):
-			f.Fatalf("%q is still held", lease.Key())
+			f.Fatalf(`the lease on %q continues 10 s after "b" was lost, want its context ended`, lease.Key())
 		}
 	}
 
@@ -233,7 +237,7 @@ func testLeaderElection(f *fixture) {
 			done <- core.Lead(ctx, locks, "job", func(ctx context.Context) error {
 				lease, _ := core.FromContext(ctx)
 				if before := leader.Swap(lease); before.Remaining() > 0 {
-					f.Error("two leaders at once")
+					f.Error("two leaders at once, want the previous leader's lease to have ended")
 				}
 				select {
 				case led <- lease:
@@ -250,7 +254,7 @@ func testLeaderElection(f *fixture) {
 		select {
 		case lease := <-led:
 			if last != nil && lease.Fence() != 0 && lease.Fence() <= last.Fence() {
-				f.Errorf("fence %d after %d", lease.Fence(), last.Fence())
+				f.Errorf("the fencing token is %d, want more than the previous holder's %d", lease.Fence(), last.Fence())
 			}
 			last = lease
 		case <-time.After(20 * time.Second):
@@ -285,7 +289,7 @@ func testOwnerToken(f *fixture) {
 	ctx := core.ContextWithOwner(f.Context(), secret, token)
 	inner, err := callee.Acquire(ctx, "k")
 	if err != nil || inner.Fence() != outer.Fence() {
-		f.Fatalf("join: %v", err)
+		f.Fatalf("joining returned the fencing token %d and the error %v, want the exporter's %d", inner.Fence(), err, outer.Fence())
 	}
 
 	f.release(outer)

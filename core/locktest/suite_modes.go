@@ -41,12 +41,12 @@ func testReadersShare(f *fixture) {
 	second := f.acquire(one, "k", core.WithShared())
 	third := f.acquire(two, "k", core.WithShared())
 	if first.Fence() != 0 && (second.Fence() <= first.Fence() || third.Fence() <= second.Fence()) {
-		f.Errorf("fences %d, %d, %d", first.Fence(), second.Fence(), third.Fence())
+		f.Errorf("three readers got the fencing tokens %d, %d and %d, want them to increase", first.Fence(), second.Fence(), third.Fence())
 	}
 
 	for _, l := range []*core.Locks{one, two} {
 		if busy := f.wantBusy(l, "k"); busy.RetryAfter <= 0 {
-			f.Errorf("refusal is %+v", busy)
+			f.Errorf("a writer's refusal has RetryAfter %v, want the time left on the readers' leases", busy.RetryAfter)
 		}
 	}
 
@@ -172,7 +172,7 @@ func testReaderDeadlines(f *fixture) {
 	f.holdAndCrash(driver.Hold{Key: driver.Key{Name: "k"}, Kind: core.Shared, TTL: 300 * time.Millisecond})
 	writer := f.acquire(two, "k", core.WithWait(20*time.Second))
 	if took := time.Since(start); took < 1400*time.Millisecond {
-		f.Errorf("the writer came after %v, beside a reader of 1.5 s", took)
+		f.Errorf("the writer got the lock after %v, want it to wait for a crashed reader's TTL of 1.5 s", took)
 	}
 
 	f.release(writer)
@@ -182,7 +182,7 @@ func testReaderDeadlines(f *fixture) {
 	f.release(f.acquire(one, "k", core.WithShared(), core.WithTTL(20*time.Second)))
 	f.release(f.acquire(two, "k", core.WithWait(20*time.Second)))
 	if took := time.Since(start); took > 5*time.Second {
-		f.Errorf("a crashed reader of 300 ms blocked the writer for %v", took)
+		f.Errorf("a crashed reader of 300 ms blocked the writer for %v, want at most 5 s", took)
 	}
 }
 
@@ -195,7 +195,8 @@ func testDowngradeAndUpgrade(f *fixture) {
 	writer := f.acquire(one, "k")
 	inner, err := one.Acquire(writer.Context(), "k", core.WithShared())
 	if err != nil || inner.Fence() != writer.Fence() {
-		f.Fatalf("reading inside a write: %v", err)
+		f.Fatalf("a read lock inside a write lock returned the fencing token %d and the error %v, want the writer's %d",
+			inner.Fence(), err, writer.Fence())
 	}
 
 	f.release(inner)
@@ -207,8 +208,8 @@ func testDowngradeAndUpgrade(f *fixture) {
 	_, err = one.Acquire(reader.Context(), "k", core.WithWait(time.Minute))
 	f.want(err, core.ErrInvalidOption)
 	f.want(err, core.ErrNotAcquired)
-	if time.Since(start) > wakeTimeout {
-		f.Error("an upgrade is refused late")
+	if took := time.Since(start); took > wakeTimeout {
+		f.Errorf("an upgrade was refused after %v, want at most %v", took, wakeTimeout)
 	}
 
 	again, err := one.Acquire(reader.Context(), "k", core.WithShared())
@@ -374,7 +375,7 @@ func testFairOrder(f *fixture) {
 	wg.Wait()
 	for i, n := range order {
 		if i != n {
-			f.Fatalf("served in the order %v", order)
+			f.Fatalf("fair waiters were served in the order %v, want the order of arrival, 0 to 8", order)
 		}
 	}
 }
@@ -441,7 +442,7 @@ func testFairRetriesDoNotPass(f *fixture) {
 	f.release(lease)
 	first := f.awaitLease(time.Minute, got) // the time depends on the machine, but the order does not
 	if n := passed.Load(); n > 0 {
-		f.Errorf("%d later waiters went first by retrying", n)
+		f.Errorf("%d later waiters went first by retrying, want none", n)
 	}
 
 	f.release(first)
@@ -525,10 +526,10 @@ func testFairUnderContention(f *fixture) {
 					return
 				}
 				if n := inside.Add(1); n != 1 {
-					f.Errorf("%d at once", n)
+					f.Errorf("the fair lock has %d holders at once, want 1", n)
 				}
 				if fence := lease.Fence(); fence != 0 && fence <= last {
-					f.Errorf("fence %d after %d", fence, last)
+					f.Errorf("the fencing token is %d, want more than the previous holder's %d", fence, last)
 				} else {
 					last = fence
 				}

@@ -68,7 +68,7 @@ func budgetIsForWaiters(t *testing.T, h HTTP, proto string) {
 
 	// A request that runs leaves the budget to one that waits.
 	all.Go(func() { wantServed("slow") })
-	wait(t, running)
+	wait(t, "the handler to start", running)
 	wantServed("free")
 	if t.Failed() {
 		return
@@ -234,10 +234,10 @@ func disconnectAfterBodyLeavesQueue(t *testing.T, h HTTP, proto string) {
 				defer close(gone)
 				service.do(ctx, http.MethodPost, "/o/42", jsonType, strings.NewReader(`{"amount":1`+strings.Repeat(" ", c.filler)+"}"))
 			}()
-			wait(t, locker.calls)
+			wait(t, "the request to call Acquire", locker.calls)
 			time.Sleep(20 * time.Millisecond) // it may or may not be in the queue by now
 			cancel()
-			wait(t, gone)
+			wait(t, "the canceled request to return", gone)
 			locker.wantCanceled(t)
 			release(t, holder)
 		})

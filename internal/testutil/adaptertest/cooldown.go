@@ -94,7 +94,7 @@ func cooldownAndLock(t *testing.T, a Adapter) {
 	} {
 		first := make(chan Result, 1)
 		go func() { first <- call(t.Context(), c.op, "42") }()
-		wait(t, running)
+		wait(t, "the handler to start", running)
 		for op, want := range c.others {
 			if result := call(t.Context(), op, "42"); result.Reason != want {
 				t.Errorf("%s while %s runs: %+v, want %v", op, c.op, result, want)

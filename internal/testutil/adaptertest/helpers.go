@@ -122,12 +122,13 @@ func wantFree(t *testing.T, locks *core.Locks, key string) {
 	})
 }
 
-func wait(t *testing.T, done <-chan struct{}) {
+// wait receives from done, or fails the test with a message that includes what.
+func wait(t *testing.T, what string, done <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-done:
 	case <-time.After(waitTimeout):
-		t.Fatal("timed out")
+		t.Fatalf("timed out after %v waiting for: %s", waitTimeout, what)
 	}
 }
 

@@ -132,11 +132,11 @@ func namedKeys(t *testing.T, h HTTP, proto string) {
 			Route{Path: "/orders/:id", Key: order, Options: options, Handler: block})
 		first := make(chan reply, 1)
 		go func() { first <- service.do(t.Context(), http.MethodPost, "/users/7", nil, nil) }()
-		wait(t, running)
+		wait(t, "the handler to start", running)
 		second := make(chan reply, 1)
 		go func() { second <- service.do(t.Context(), http.MethodPost, "/orders/7", nil, nil) }()
 		if isNamed {
-			wait(t, running)
+			wait(t, "the second route's handler to start", running)
 		} else if got := <-second; got.status != http.StatusConflict {
 			t.Errorf("not named: %+v, want 409", got)
 		}

@@ -128,9 +128,9 @@ func disconnectKeepsKey(t *testing.T, a Adapter) {
 		defer close(gone)
 		call(ctx, "pay", "42")
 	}()
-	wait(t, running)
+	wait(t, "the handler to start", running)
 	cancel()
-	wait(t, gone)
+	wait(t, "the canceled request to return", gone)
 	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Busy {
 		t.Errorf("while the handler runs: %+v, want busy", result)
 	}
@@ -155,9 +155,9 @@ func disconnectLeavesQueue(t *testing.T, a Adapter) {
 			defer close(gone)
 			call(ctx, "pay", "42")
 		}()
-		wait(t, locker.calls)
+		wait(t, "the request to call Acquire", locker.calls)
 		cancel()
-		wait(t, gone)
+		wait(t, "the canceled request to return", gone)
 		locker.wantCanceled(t)
 		release(t, holder)
 	}
@@ -210,7 +210,7 @@ func waiterIsServed(t *testing.T, a Adapter) {
 	holder := hold(t, locks, "order:42")
 	results := make(chan Result, 1)
 	go func() { results <- call(t.Context(), "pay", "42") }()
-	wait(t, locker.calls)
+	wait(t, "the request to call Acquire", locker.calls)
 	release(t, holder)
 	if result := <-results; !result.handled() {
 		t.Errorf("the waiter got %+v, want a success after the release", result)
@@ -323,9 +323,9 @@ func detachedHandler(t *testing.T, h HTTP, proto string) {
 				defer close(gone)
 				service.do(ctx, http.MethodPost, "/o/1", nil, nil)
 			}()
-			wait(t, running)
+			wait(t, "the handler to start", running)
 			hangUp()
-			wait(t, gone)
+			wait(t, "the canceled request to return", gone)
 			if err := <-ended; err != nil {
 				t.Errorf("the handler heard of it: %v", err)
 			}

@@ -322,7 +322,7 @@ func keylessCallEndsWithClient(t *testing.T, c Contract) {
 		}})
 
 	call(client, "pay", "")
-	wait(t, ended)
+	wait(t, "the handler's context to end", ended)
 }
 
 func optionalKeyIsLocked(t *testing.T, c Contract) {

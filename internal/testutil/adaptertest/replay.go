@@ -94,7 +94,7 @@ func busyDuringFirstRequest(t *testing.T, a Adapter) {
 	}})
 	first := make(chan Result, 1)
 	go func() { first <- call(t.Context(), "pay", "42") }()
-	wait(t, running)
+	wait(t, "the handler to start", running)
 	if result := call(t.Context(), "pay", "42"); result.Reason != admit.Busy || result.RetryAfter != time.Second {
 		t.Errorf("meanwhile: %+v, want busy", result)
 	}
@@ -116,7 +116,7 @@ func mismatchIsImmediate(t *testing.T, a Adapter) {
 		}})
 	first := make(chan Result, 1)
 	go func() { first <- call(t.Context(), "pay", "42") }()
-	wait(t, running)
+	wait(t, "the handler to start", running)
 	wantMismatch := func(when string) {
 		if result := call(t.Context(), "cancel", "42"); result.Reason != admit.Mismatch || result.RetryAfter != 0 {
 			t.Errorf("%s the first: %+v, want a mismatch", when, result)
@@ -193,9 +193,9 @@ func continuesAfterDisconnect(t *testing.T, a Adapter) {
 		defer close(gone)
 		call(ctx, "pay", "42")
 	}()
-	wait(t, running)
+	wait(t, "the handler to start", running)
 	hangUp()
-	wait(t, gone)
+	wait(t, "the canceled request to return", gone)
 	time.Sleep(20 * time.Millisecond) // the server may or may not have noticed by now
 	close(finish)
 	if result := call(t.Context(), "pay", "42"); !result.handled() || !result.Replayed || runs.Load() != 1 {

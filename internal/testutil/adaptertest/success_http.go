@@ -131,7 +131,7 @@ func silentAfterDisconnect(t *testing.T, h HTTP, proto string) {
 		}})
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() {
-		wait(t, running)
+		wait(t, "the handler to start", running)
 		cancel()
 	}()
 	service.do(ctx, http.MethodPost, "/o/42?slow", nil, nil)
