@@ -97,7 +97,12 @@ func (r *rollback) awaitAbandoned() (tookNothing bool) {
 
 	r.locks.mu.Lock()
 	defer r.locks.unlock()
-	r.locks.keys[r.hold.Key].endCallLocked() // the call in flight has kept the key state alive
+	ks := r.locks.keys[r.hold.Key] // the call in flight has kept the key state alive
+	if errors.Is(call.err, ErrUnavailable) {
+		ks.cancelCallLocked() // a timeout is not a reply, so the backend is still silent
+	} else {
+		ks.endCallLocked()
+	}
 	return call.err != nil && !r.uncertain && r.hold.Turn == ""
 }
 

@@ -205,6 +205,39 @@ func TestCallerLeaves_DuringACall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { leaveAfter(t, replyTimeout).wantFailure("unavailable", noReply) })
 }
 
+// Calls that were abandoned earlier keep timing out. That must not look like a backend that replies.
+func TestCallerLeaves_OneKeyOnAHungBackend(t *testing.T) {
+	logtest.Capture(t)
+	for _, wait := range []time.Duration{0, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			recovery := time.Now().Add(10 * time.Second)
+			l := newFixture(t)
+			locks := l.locks(hookedBackend{core.Local(), func(context.Context, driver.Hold) error {
+				if time.Now().After(recovery) {
+					return nil
+				}
+				time.Sleep(driver.TripLimit)
+				return driver.ErrUnavailable
+			}})
+
+			const callers = 200
+			var all sync.WaitGroup
+			for range callers {
+				ctx, leave := context.WithCancel(t.Context())
+				time.AfterFunc(time.Second, leave)
+				all.Go(func() { locks.Acquire(ctx, "k", core.WithWait(wait)) })
+				time.Sleep(30 * time.Millisecond)
+			}
+			all.Wait()
+
+			if n, _ := l.histogramTotals("latchkit.acquire.duration", attrErrorType.String("unavailable")); n != callers {
+				t.Errorf("with a wait of %v, %d acquires are unavailable, want all %d", wait, n, callers)
+			}
+			time.Sleep(time.Hour) // until the rollbacks have ended
+		})
+	}
+}
+
 func TestCallerLeaves_WhileAnotherProcessHoldsTheKey(t *testing.T) {
 	for name, cause := range map[string]error{
 		"without a cause": nil,
