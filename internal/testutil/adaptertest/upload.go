@@ -20,7 +20,7 @@ import (
 
 // UploadSize is more than the buffers of a loopback connection hold, so a client can send it only to
 // a server that reads it.
-const UploadSize = 32 << 20
+const UploadSize = 16 << 20
 
 // RunUploads checks what happens to a body that the lock has not buffered, if the handler does not
 // run.
