@@ -25,6 +25,11 @@ const (
 
 	skipCommitWaitSQL = `set_config('synchronous_commit', 'off', true)`
 
+	// Only a lookup in the primary key or a scan of a small table can serve ANY. With a plain =, the
+	// planner may walk the whole primary key in order, and does so if the last vacuum counted at most
+	// one row.
+	isRowOfCallSQL = `l.key = ANY (ARRAY[c.key])`
+
 	// No index can serve IS TRUE. While few rows are live, the planner would otherwise prefer the
 	// index on expires to the primary key, and go on reading all live rows when there are many.
 	isLiveSQL = `(l.expires > now()) IS TRUE`
@@ -33,7 +38,7 @@ const (
 
 	// isTakenSQL is true if the call has changed nothing, and another owner occupies its key.
 	isTakenSQL = `changed.n IS NULL AND EXISTS (
-		SELECT FROM latchkit_locks l WHERE l.key = c.key AND ` + isLiveSQL + ` AND l.holders - c.owner <> '{}')`
+		SELECT FROM latchkit_locks l WHERE ` + isRowOfCallSQL + ` AND ` + isLiveSQL + ` AND l.holders - c.owner <> '{}')`
 )
 
 // claimSQL gives each free key to its owner, and returns the fencing token. For another key it
@@ -47,7 +52,8 @@ const claimSQL = `WITH calls AS (
 		micros bigint, fence bigint, fingerprint text, result_offset int, result_size int)
 	WHERE op = 'claim'
 ), occupied AS (
-	SELECT c.n, l.holders, l.fingerprint, l.result FROM calls c JOIN latchkit_locks l USING (key) WHERE ` + isOccupiedSQL + `
+	SELECT c.n, l.holders, l.fingerprint, l.result FROM calls c JOIN latchkit_locks l ON ` + isRowOfCallSQL + `
+	WHERE ` + isOccupiedSQL + `
 ), claimed AS (
 	INSERT INTO latchkit_locks AS l (key, holders, fence, fingerprint, result, expires)
 	SELECT c.key, jsonb_build_object(c.owner, ` + newEntrySQL + `), GREATEST(c.fence, ` + clockSQL + `),
@@ -70,7 +76,7 @@ const extendSQL = `WITH calls AS (
 		micros bigint, fence bigint, beside text)
 	WHERE op = 'extend'
 ), locked AS (
-	SELECT c.* FROM calls c JOIN latchkit_locks l USING (key)
+	SELECT c.* FROM calls c JOIN latchkit_locks l ON ` + isRowOfCallSQL + `
 	WHERE GREATEST((l.holders -> c.owner ->> 'until')::timestamptz, (l.holders -> c.beside ->> 'until')::timestamptz) > now()
 	ORDER BY c.key FOR UPDATE OF l
 ), changed AS (
@@ -80,7 +86,7 @@ const extendSQL = `WITH calls AS (
 				coalesce(l.holders -> c.owner, c.entry) || jsonb_build_object('until', ` + deadlineSQL + `)) END,
 		fence = GREATEST(l.fence, c.fence),
 		expires = GREATEST(l.expires, ` + deadlineSQL + `)
-	FROM locked c WHERE l.key = c.key
+	FROM locked c WHERE ` + isRowOfCallSQL + `
 	RETURNING c.n, l.fence
 )
 SELECT c.n, ` + clockSQL + `, changed.fence, ` + isTakenSQL + `
@@ -100,7 +106,7 @@ const releaseSQL = `WITH calls AS (
 ), locked AS (
 	SELECT c.*,
 		l.holders - c.owner = '{}' AND c.micros <= 0 AND NOT c.parked AND l.expires <= now() + interval '1 minute' AS plain
-	FROM calls c JOIN latchkit_locks l USING (key)
+	FROM calls c JOIN latchkit_locks l ON ` + isRowOfCallSQL + `
 	WHERE (l.holders -> c.owner ->> 'until')::timestamptz > now()
 	ORDER BY c.key FOR UPDATE OF l
 ), changed AS (
@@ -113,7 +119,7 @@ const releaseSQL = `WITH calls AS (
 			WHERE e.owner <> c.owner AND (e.entry ->> 'until')::timestamptz > now()),
 		fence = GREATEST(l.fence, c.fence),
 		result = CASE WHEN c.micros > 0 THEN ` + resultSQL + ` ELSE l.result END
-	FROM locked c WHERE l.key = c.key
+	FROM locked c WHERE ` + isRowOfCallSQL + `
 	RETURNING c.n, c.plain, l.fence
 )
 SELECT c.n, ` + clockSQL + `, changed.fence, ` + isTakenSQL + `,
@@ -123,16 +129,16 @@ FROM calls c LEFT JOIN changed USING (n)`
 // inspectSQL returns what occupies each key, or only NULLs.
 const inspectSQL = `SELECT c.n, ` + clockSQL + `, l.fence, l.holders, coalesce(octet_length(l.result), 0)
 FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C")
-LEFT JOIN latchkit_locks l ON l.key = c.key AND ` + isOccupiedSQL + `
+LEFT JOIN latchkit_locks l ON ` + isRowOfCallSQL + ` AND ` + isOccupiedSQL + `
 WHERE op = 'inspect'`
 
 // forceReleaseSQL frees each key, whoever holds it.
 const forceReleaseSQL = `WITH calls AS (
 	SELECT * FROM jsonb_to_recordset($1::jsonb) AS c (op text, n int, key text COLLATE "C") WHERE op = 'force'
 ), locked AS (
-	SELECT c.key FROM calls c JOIN latchkit_locks l USING (key) WHERE ` + isOccupiedSQL + `
+	SELECT c.key FROM calls c JOIN latchkit_locks l ON ` + isRowOfCallSQL + ` WHERE ` + isOccupiedSQL + `
 	ORDER BY c.key FOR UPDATE OF l
 ), changed AS (
-	UPDATE latchkit_locks l SET holders = '{}', result = NULL, expires = now() FROM locked c WHERE l.key = c.key
+	UPDATE latchkit_locks l SET holders = '{}', result = NULL, expires = now() FROM locked c WHERE ` + isRowOfCallSQL + `
 )
 SELECT n FROM calls`

@@ -13,7 +13,6 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
-	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // This file has the tests of calls that share a statement.
@@ -215,46 +214,6 @@ func TestSharedStatement_NoDeadlock(t *testing.T) {
 				})
 				return err
 			})
-		}
-	})
-}
-
-// The statements are planned while the table has many rows and none is live.
-func TestStatements_UseThePrimaryKey(t *testing.T) {
-	onEachDriver(t, func(t *testing.T, db *database) {
-		db.exec(`ALTER TABLE latchkit_locks SET (autovacuum_enabled = off)`)
-		db.exec(`INSERT INTO latchkit_locks SELECT 'old' || n, '{}', 1, '', NULL, now() - n * interval '1 millisecond'
-			FROM generate_series(1, 2000) n; ANALYZE latchkit_locks`)
-		backend := db.backend()
-		for i := range 20 {
-			h := newHold(fmt.Sprint("old", i))
-			_, err := claim(backend, h)
-			must(t, errors.Join(err, release(backend, h, driver.After{})))
-		}
-
-		const completions = 400
-		inParallel(t, 8, func(caller int) error {
-			for i := range completions / 8 {
-				h := newHold(fmt.Sprint(caller, "-", i))
-				_, claimErr := claim(backend, h)
-				_, extendErr := extend(backend, h)
-				if err := errors.Join(claimErr, extendErr, release(backend, h, driver.After{Keep: time.Hour})); err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-
-		// A session reports its statistics when it ends.
-		must(t, backend.Close())
-		testwait.Until(t, "the statistics", func() bool {
-			return db.connections("true") == 0 &&
-				db.queryInt(`SELECT n_tup_upd FROM pg_stat_user_tables WHERE relid = 'latchkit_locks'::regclass`) >= 2*completions
-		})
-		scanned := db.queryInt(`SELECT seq_tup_read + (SELECT idx_tup_read FROM pg_stat_user_indexes
-			WHERE indexrelid = 'latchkit_locks_expires'::regclass) FROM pg_stat_user_tables WHERE relid = 'latchkit_locks'::regclass`)
-		if scanned > 10*completions {
-			t.Errorf("%d completions read %d rows other than by their key, want next to none", completions, scanned)
 		}
 	})
 }

@@ -16,6 +16,8 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 )
 
+var runAll = flag.Bool("outages.all", false, "run every failover and every state of the table, which takes minutes")
+
 func TestMain(m *testing.M) {
 	workIfChild()
 
