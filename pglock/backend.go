@@ -19,7 +19,7 @@ import (
 // take the service's pool, because handlers that exhausted that pool would block the renewals of
 // their own leases.
 //
-// If dataSourceName has connect_timeout, that limits an attempt to connect to each host, up to 30 s
+// If dataSourceName has connect_timeout, that limits an attempt to connect to each host, up to 32 s
 // for all of them. Otherwise the limit is 1.8 s for all. Every call returns within 2 s regardless.
 func Backend(driverName, dataSourceName string) core.Backend {
 	s := source{driverName, dataSourceName}

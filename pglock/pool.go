@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -18,8 +19,14 @@ const (
 	// maxIdleTime closes connections before a firewall or proxy drops them unannounced.
 	maxIdleTime = time.Minute
 
-	// maxConnectTimeout limits an attempt to connect, over all hosts, if the string has connect_timeout.
-	maxConnectTimeout = 30 * time.Second
+	// maxConnectTimeout limits a long attempt to connect, over all hosts. It lets connect_timeout=30
+	// reach a second host.
+	maxConnectTimeout = 32 * time.Second
+
+	// maxLongAttempts leaves half of the workers free to notice that a server is back, while the others
+	// wait for a host that has gone. With fewer, a server that is slow to reach regains its connections
+	// too slowly.
+	maxLongAttempts = maxConnections / 2
 )
 
 // connectTimeoutSetting matches a positive connect_timeout, in a URL or among keywords.
@@ -51,6 +58,9 @@ type pool struct {
 
 	closed     context.Context // ends the attempts to connect
 	markClosed context.CancelFunc
+
+	longAttempts chan struct{} // has an element for each long attempt that is running
+	successes    atomic.Int64  // of connect
 }
 
 func openPool(s source) (*pool, error) {
@@ -62,7 +72,11 @@ func openPool(s source) (*pool, error) {
 	db.SetMaxIdleConns(maxConnections)
 	db.SetConnMaxIdleTime(maxIdleTime)
 
-	p := &pool{db: db, hasConnectTimeout: connectTimeoutSetting.MatchString(s.dataSourceName)}
+	p := &pool{
+		db:                db,
+		hasConnectTimeout: connectTimeoutSetting.MatchString(s.dataSourceName),
+		longAttempts:      make(chan struct{}, maxLongAttempts),
+	}
 	p.closed, p.markClosed = context.WithCancel(context.Background())
 	return p, nil
 }
@@ -72,18 +86,47 @@ func (p *pool) hasIdle() bool { return p.db.Stats().Idle > 0 }
 // connect reserves a connection. The query methods of sql.DB will not do, because they repeat a
 // statement whose reply lib/pq has lost. A release that succeeded would then report a lost lease.
 func (p *pool) connect(ctx context.Context) (*sql.Conn, error) {
-	if !p.hasConnectTimeout {
-		return p.connectWithin(ctx, replyTimeout)
-	}
-
-	// connect_timeout does not cover the ping of an idle connection, so those get the short limit. The
-	// error is dropped, because the pool may have gone on to dial, without the time to try every host.
-	for p.hasIdle() {
-		if conn, err := p.connectWithin(ctx, replyTimeout); err == nil {
+	// The attempts are repeated here, because whatever connect returns replaces the queue's outage.
+	for {
+		began, successes := time.Now(), p.successes.Load()
+		conn, isShort, err := p.attempt(ctx)
+		if err == nil {
+			p.successes.Add(1)
 			return conn, nil
 		}
+
+		// After a fast failure the driver has tried every host, and a repeat would be a busy loop. The
+		// clock decides, because a dial can time out just before its context.
+		failedFast := time.Since(began) < replyTimeout
+		// A dial from before a failover says nothing about the server that another worker has reached.
+		isOutdated := p.successes.Load() != successes
+
+		switch {
+		case !failedFast && (isShort || isOutdated):
+			continue
+		case isOutdated && driver.IsOutage(err):
+			return nil, driver.Inconclusive(err)
+		}
+		return nil, err
 	}
-	return p.connectWithin(ctx, maxConnectTimeout)
+}
+
+// attempt tries once to get a connection. isShort reports whether it had less time than the string's
+// connect_timeout may need. That setting does not cover the ping of an idle connection, so an attempt
+// that expects one is short.
+func (p *pool) attempt(ctx context.Context) (conn *sql.Conn, isShort bool, err error) {
+	timeout, isShort := replyTimeout, p.hasConnectTimeout
+	if p.hasConnectTimeout && !p.hasIdle() {
+		select {
+		case p.longAttempts <- struct{}{}:
+			defer func() { <-p.longAttempts }()
+			timeout, isShort = maxConnectTimeout, false
+		default:
+		}
+	}
+
+	conn, err = p.connectWithin(ctx, timeout)
+	return conn, isShort, err
 }
 
 func (p *pool) connectWithin(ctx context.Context, timeout time.Duration) (*sql.Conn, error) {

@@ -149,7 +149,7 @@ func TestConnectTimeout_LimitsOnlyTheDial(t *testing.T) {
 		})
 		must(t, backend.Close())
 
-		if dial := <-dials; (dial > driver.TripLimit) != wantLongDial || dial > 30*time.Second {
+		if dial := <-dials; (dial > driver.TripLimit) != wantLongDial || dial > 32*time.Second {
 			t.Errorf("%s: the dial has a limit of %v, want one over 2 s: %v", dsn, dial, wantLongDial)
 		}
 		if ping := <-pings; ping > driver.TripLimit {
