@@ -68,6 +68,19 @@ func (c *completion) cancelLocked() {
 	c.unlistLocked()
 }
 
+// forgetLocked drops a completion that the backend has forgotten, without a rollback. A call in
+// flight may have stored it again, so in that case the next try frees the key.
+func (c *completion) forgetLocked() {
+	locks := c.key.locks
+	if _, awaitsRetry := locks.schedule.When(c); !awaitsRetry {
+		c.cancelLocked()
+		return
+	}
+
+	locks.schedule.Remove(c)
+	c.finishLocked()
+}
+
 // loseLocked implements owned. The work is over, so there is no loss to report.
 func (c *completion) loseLocked(string, error) { c.cancelLocked() }
 

@@ -46,6 +46,13 @@ func (locks *Locks) handleEvent(event any) {
 			}
 		}
 
+	case driver.Forgotten:
+		if ks := locks.keys[e.Key]; ks != nil {
+			if c, ok := ks.findOwnerLocked(e.Owner).(*completion); ok {
+				c.forgetLocked()
+			}
+		}
+
 	case driver.BreakerEvent:
 		breaker := Breaker{Node: e.Node, State: e.To, Err: e.Err}
 		if e.To != driver.BreakerClosed {

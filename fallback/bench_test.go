@@ -6,9 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // BenchmarkAcquire measures an Acquire and its Release on an in-memory backend: alone, behind a
@@ -37,6 +41,34 @@ func BenchmarkAcquire(b *testing.B) {
 				pair()
 			}
 		})
+	}
+}
+
+// BenchmarkWriteBack measures how long a Redis that is 1 ms away takes to get the 20,000 responses
+// of an outage, from the probe that finds it healthy.
+func BenchmarkWriteBack(b *testing.B) {
+	const responses = 20_000
+	server := redistest.Start(b)
+	proxy, direct := server.Proxy(b), server.Client()
+
+	for range b.N {
+		b.StopTimer()
+		direct.FlushAll(b.Context())
+		proxy.Refuse()
+		locks := newEngine(b, fallback.Wrap(core.Redis(proxy.NewClient(func(o *redis.Options) { o.DialerRetries = 1 }))))
+		release(b, acquire(b, locks, "opens the breaker", waitLong))
+		completeOrders(b, locks, 0, responses, make([]byte, 1<<10))
+
+		proxy.Restore()
+		proxy.Latency(time.Millisecond)
+		testwait.Until(b, "the probe", func() bool { return breakerStates(locks)[""] != "open" })
+		b.StartTimer()
+		testwait.Until(b, "the write-back", func() bool { return direct.DBSize(b.Context()).Val() >= responses })
+
+		b.StopTimer()
+		if err := locks.Close(b.Context()); err != nil {
+			b.Fatal(err)
+		}
 	}
 }
 

@@ -17,7 +17,7 @@ type node struct {
 	breaker *gobreaker.TwoStepCircuitBreaker[struct{}] // called only with backend.mu held
 	state   atomic.Int64                               // the breaker's state, readable without a lock
 
-	writeBacks chan struct{} // has an element for each call of writeBack that is in flight
+	writeBacks writeBackLimit
 
 	// Used only by tryRecover, which never runs concurrently with itself.
 	lastResyncFailed      bool
@@ -68,7 +68,7 @@ func (b *Backend) nodeLocked(name string) *node {
 	n := &node{
 		backend:       b,
 		name:          name,
-		writeBacks:    make(chan struct{}, maxWriteBacks),
+		writeBacks:    newWriteBackLimit(),
 		changedAt:     time.Now(),
 		drainWatchers: map[*func(string)]struct{}{},
 	}

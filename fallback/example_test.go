@@ -69,6 +69,14 @@ func ExampleWithMaxLocalHold() {
 	// second: latchkit: lock not acquired
 }
 
+// An outage keeps at most 64 MiB of responses and cooldowns. Past that the oldest are forgotten.
+func ExampleWithMaxMemory() {
+	acquireTwice(fallback.WithMaxMemory(64 << 20))
+	// Output:
+	// first: <nil>
+	// second: latchkit: lock not acquired
+}
+
 // Report the orders that two processes may have worked on at the same time.
 func ExampleWithOnDegraded() {
 	acquireTwice(fallback.WithOnDegraded(func(d fallback.Degradation) {

@@ -73,6 +73,9 @@ type Backend struct {
 	failOpen    map[string]time.Time // owners admitted by the Allow policy, and since when
 	subscribers []*subscriber
 	missed      int // Degradations dropped since the last one that was delivered
+
+	forgotten        int // completions since the last log line about them
+	lastForgottenLog time.Time
 }
 
 // Name returns the name of the wrapped backend.

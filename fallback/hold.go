@@ -23,7 +23,8 @@ type hold struct {
 	after            driver.After // the release that the remote backend has yet to receive
 	completionStored bool         // a resync stored the completion, which the engine does not know yet
 
-	expiry   *time.Timer // drops an ended hold; nil while the hold is live
+	expiry   *time.Timer   // drops an ended hold; nil while the hold is live
+	charge   *list.Element // in the table's memoryAccount, or nil
 	siblings *keyHolds
 	element  *list.Element // in siblings; nil once the hold is no longer tracked
 }
@@ -84,8 +85,14 @@ func (b *Backend) queueReleaseLocked(n *node, h driver.Hold, after driver.After)
 	after.Late = true
 	switch {
 	case after.Keep > 0:
+		// A hold that was lost is tracked anew, as localOnly. Its fencing token shows who granted it.
+		isNewLocalCompletion := !own.isCompleted() && own.state == localOnly && h.Fence == 0
+
 		b.holds.update(own, own.state, after)
 		own.expires = now.Add(after.Keep)
+		if isNewLocalCompletion {
+			b.keepLocked(own)
+		}
 	case own.isCompleted() && now.Before(own.expires):
 		// This release rolls back an earlier attempt by the same owner. The completion stays.
 	default:

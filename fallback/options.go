@@ -37,6 +37,7 @@ type settings struct {
 	policy       Policy
 	breaker      gobreaker.Settings
 	maxLocalHold time.Duration
+	maxMemory    int // in bytes; 0 is no limit
 	drain        time.Duration
 	noCarryOver  bool
 	onDegraded   func(Degradation)
@@ -101,6 +102,22 @@ func WithMaxLocalHold(d time.Duration) Option {
 	return func(s *settings) {
 		s.require(d >= 0, "WithMaxLocalHold", d, "0 or more")
 		s.maxLocalHold = d
+	}
+}
+
+// WithMaxMemory limits the memory of the stored responses, results and cooldowns that pile up during
+// an outage. bytes must be above 0. Each costs the size of its result, three times its key, and
+// about 2,300 bytes. The garbage collector adds to that, so allow the process three times the limit.
+//
+// Past the limit the oldest are forgotten, and a retry of their work runs again. That is logged once
+// a minute. The newest is always kept, and so are held locks and the results of leases that the
+// backend granted. There is one limit for all nodes and engines of a [Backend].
+//
+// By default nothing is forgotten, so a long outage can use up the memory of the process.
+func WithMaxMemory(bytes int) Option {
+	return func(s *settings) {
+		s.require(bytes > 0, "WithMaxMemory", bytes, "above 0")
+		s.maxMemory = bytes
 	}
 }
 

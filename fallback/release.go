@@ -111,7 +111,7 @@ func (b *Backend) completeAndUnlock(ctx context.Context, n *node, own *hold, h d
 	b.mu.Unlock()
 
 	if isWriteBack(after) {
-		return b.writeBack(ctx, n, h, false)
+		return b.writeBack(ctx, n, h, len(after.Result), false)
 	}
 
 	if state != stored {

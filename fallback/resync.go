@@ -164,10 +164,11 @@ func (n *node) resyncHold(own *hold) error {
 // resyncCompletion sends a completion once, and returns an error only if the node is down. The
 // engine repeats what is not stored, so the resync must not retry it too.
 func (n *node) resyncCompletion(own *hold) error {
-	_, err := n.backend.writeBack(context.Background(), n, own.Hold, true)
+	size := len(own.after.Result)
+	_, err := n.backend.writeBack(context.Background(), n, own.Hold, size, true)
 
 	wasSent := err != driver.ErrLater
-	if wasSent && driver.IsOutage(err) && len(own.after.Result) <= largeResult {
+	if wasSent && driver.IsOutage(err) && size <= largeResult {
 		return err
 	}
 	return nil

@@ -16,6 +16,7 @@ type holdTable struct {
 	byOwner map[holdID]*hold
 	live    int // holds that have not ended
 	peak    int // the largest size of byOwner since it was allocated
+	memory  memoryAccount
 }
 
 type holdID struct{ key, owner string }
@@ -66,6 +67,10 @@ func (t *holdTable) update(own *hold, state syncState, after driver.After) {
 	t.count(own, -1)
 	own.state, own.after = state, after
 	t.count(own, 1)
+
+	if !own.isCompleted() {
+		t.memory.refund(own)
+	}
 }
 
 func (t *holdTable) setState(own *hold, state syncState) { t.update(own, state, own.after) }
@@ -89,10 +94,12 @@ func (t *holdTable) remove(own *hold) {
 	}
 	if own.expiry != nil {
 		own.expiry.Stop()
+		own.after.Result = nil // the runtime keeps a stopped timer, and so own, for some time
 	}
 
 	key := own.siblings
 	t.count(own, -1)
+	t.memory.refund(own)
 	key.holds.Remove(own.element)
 	own.element = nil
 	delete(t.byOwner, holdID{key.name, own.Owner})

@@ -172,7 +172,8 @@ type After struct {
 	// Keep is how long the key stays completed. Acquire fails with Completed set in that time.
 	Keep time.Duration
 
-	// Result is returned to callers while the key is completed. It may be nil.
+	// Result is returned to callers while the key is completed. It may be nil. Nobody modifies
+	// it, so a backend may keep it without a copy.
 	Result []byte
 
 	// Late completes the key even if the hold has ended, provided that nobody else holds it.

@@ -4,7 +4,7 @@ import "time"
 
 // Reporter is a [Backend] that produces events between calls. Each engine calls Report once. The
 // backend must call notify in order, without holding a lock, and with a [Lost], a [Degraded], a
-// [BreakerEvent] or a [ClockOffset].
+// [Forgotten], a [BreakerEvent] or a [ClockOffset].
 type Reporter interface {
 	Report(notify func(event any))
 }
@@ -40,6 +40,13 @@ type Degraded struct {
 	Key    Key
 	Owner  string
 	Reason string // as in Grant.Degraded
+}
+
+// Forgotten reports that the backend has dropped a completion for which it returned [ErrLater]. The
+// engine drops its own copy and stops repeating the Release, so the work can run again.
+type Forgotten struct {
+	Key   Key
+	Owner string
 }
 
 // BreakerEvent reports a state change of the circuit breaker for one node of a backend.

@@ -115,7 +115,7 @@ func (l *lock) release(h driver.Hold, after driver.After, now time.Time) (change
 	}
 
 	if after.Keep > 0 && (l.done == nil || deadline.After(l.done.deadline)) {
-		l.done = &claim{Hold: h, deadline: deadline, result: bytes.Clone(after.Result)}
+		l.done = &claim{Hold: h, deadline: deadline, result: after.Result}
 	}
 	return true, nil
 }
