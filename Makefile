@@ -85,6 +85,7 @@ test-mariadb: ## Test sqllock on MariaDB, which it installs
 test-extras: servers ## Run the tests that need Prometheus' promtool or libfaketime, which it installs
 	internal/tools/install-extras.sh promtool faketime
 	LATCHKIT_REQUIRE_PROMTOOL=1 go test -vet=off -count=1 ./tests/otellock
+	LATCHKIT_REQUIRE_PROMTOOL=1 go test -vet=off -count=1 ./tests/docs -run '^TestProduction_AlertFires'
 	LATCHKIT_REQUIRE_FAKETIME=1 go test -vet=off -count=1 ./internal/testutil/redistest ./core/internal/redisstore
 	LATCHKIT_REQUIRE_FAKETIME=1 go test -vet=off -count=1 ./tests/chaos -run '^TestChaos$$/^(redis|redlock)$$/^(forget|clock-ahead)$$'
 
@@ -108,14 +109,14 @@ servers:
 	$(if $(LATCHKIT_DATABASES),internal/tools/install-databases.sh $(LATCHKIT_DATABASES))
 
 # PKG is matched against the import paths of all modules, so PKG=otellock includes tests/otellock.
-# PKG=adapters stands for ADAPTER_PATTERN.
+# PKG=adapters stands for ADAPTER_PATTERN. The heavy tests run only if RUN selects them.
 ADAPTER_PATTERN := /(http|gin|echo|echo5|fiber|grpc|connect)lock$$
 PKG_PATTERN := $(if $(filter adapters,$(value PKG)),$(ADAPTER_PATTERN),$(value PKG))
 .PHONY: quick
-quick: servers ## Run the library's tests without the race detector; PKG=regexp or PKG=adapters selects packages, and RUN=regexp tests
+quick: servers ## Run the library's tests without the race detector and the heavy ones; PKG=regexp or PKG=adapters selects packages, and RUN=regexp tests
 	@packages=$(if $(PKG),$$(go list -e work | grep -E -e '$(PKG_PATTERN)'),$(LIBRARY_PACKAGES)) || \
 		{ echo 'make quick: no import path matches PKG' >&2; exit 1; }; \
-		go test -count=1 -run '$(value RUN)' $$packages
+		go test -count=1 $(if $(value RUN),-run '$(value RUN)',-short) $$packages
 
 .PHONY: ci
 ci: ## Run what CI runs: test, and then the other checks that .ci/run lists
@@ -188,6 +189,11 @@ test-postgres: ## Test pglock and sqllock behind PgBouncer, and on the newest Po
 	$(MAKE) servers LATCHKIT_DATABASES=postgres,pgbouncer
 	LATCHKIT_DATABASES=pgbouncer go test -count=1 ./tests/pglock ./tests/sqllock
 	LATCHKIT_DATABASES=postgres internal/tools/with-newest-postgres.sh go test -count=1 ./tests/pglock ./tests/sqllock
+
+# -p 1: the tests check how soon a service recovers, so nothing runs beside them.
+.PHONY: test-outages
+test-outages: servers ## Test long outages, every failover of pglock and every state of its table; takes about 20 minutes
+	go test -p 1 -count=1 -timeout 1h ./tests/outage ./tests/pglock -run '^Test(Recovery|WithMaxMemory|Failover|Statements_ReadOnlyTheirRows)$$' -v -outages.all
 
 .PHONY: test-clients
 test-clients: servers ## Test every combination of go-redis client type and options; takes about 3 minutes

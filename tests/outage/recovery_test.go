@@ -79,9 +79,10 @@ func (r recovery) run(t *testing.T) {
 	took, statuses := time.Since(began), stopTraffic()
 	t.Logf("%d completions took %d kB, and were stored in %v; new requests got %v", len(keys), grown>>10, took.Round(time.Second), statuses)
 
-	// A few requests meet the connections of the server before the outage.
-	if failed := statuses[http.StatusServiceUnavailable]; failed > 8 || len(statuses) > 2 || statuses[http.StatusCreated] == 0 {
-		t.Errorf("during the write-back new requests got the statuses %v, want 201", statuses)
+	// pglock serves completions before new locks, so a few requests can wait too long and get 503.
+	served, refused := statuses[http.StatusCreated], statuses[http.StatusServiceUnavailable]
+	if served == 0 || refused > served/20 || len(statuses) > 1+min(refused, 1) {
+		t.Errorf("during the write-back new requests got the statuses %v, want 201, and 503 for one in twenty at most", statuses)
 	}
 	must(t, lease.Release(t.Context()))
 

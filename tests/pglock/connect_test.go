@@ -102,6 +102,7 @@ func TestDeadHost_IsAnOutageForAllCalls(t *testing.T) {
 
 // Most calls end while a dial is still under way. A fallback takes two such errors for a recovery.
 func TestDeadHost_StaysAnOutageDuringALongDial(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	port := startDeadHost(t)
 	for _, c := range clients {

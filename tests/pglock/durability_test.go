@@ -20,6 +20,7 @@ const plainTTL = time.Minute
 // onOwnDistant runs test with each driver, on a distant server that it may stop. Other tests do not run
 // meanwhile, because starting many servers at once would starve them.
 func onOwnDistant(t *testing.T, test func(t *testing.T, db *database, server *sqltest.Distant)) {
+	skipIfShort(t)
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			sqltest.Require(t, "postgres")

@@ -13,6 +13,7 @@ import (
 )
 
 func TestStandby(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {

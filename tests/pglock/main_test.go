@@ -27,6 +27,14 @@ func TestMain(m *testing.M) {
 	sqltest.Main(m)
 }
 
+// skipIfShort leaves a test that takes many seconds out of make quick.
+func skipIfShort(t *testing.T) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("not with -short: it takes many seconds")
+	}
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -106,6 +106,7 @@ var slowPostgres = sqltest.Share(func() (*sqltest.Distant, error) {
 
 // It runs alone, so that it and the tests with a short TTL do not take each other's CPU.
 func TestOverload_CostsOnlyRequests(t *testing.T) {
+	skipIfShort(t)
 	runOnDistant(t, slowPostgres, func(t *testing.T, db *database) {
 		for name, c := range map[string]struct {
 			responseSize  int

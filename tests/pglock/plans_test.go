@@ -88,6 +88,7 @@ func unless(err, want error) error {
 // The test has a server of its own, because another test's transaction would keep a vacuum from
 // removing rows.
 func TestStatements_ReadOnlyTheirRows(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	server := startPostgres(t)
 	for _, c := range clients {

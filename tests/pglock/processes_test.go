@@ -81,6 +81,7 @@ func writeJournal(path string, lease *core.Lease, kill bool) error {
 }
 
 func TestProcesses_KilledHoldersNeverOverlap(t *testing.T) {
+	skipIfShort(t)
 	onEachDriver(t, func(t *testing.T, db *database) {
 		journal := filepath.Join(t.TempDir(), "journal")
 		var workers []func() ([]byte, error)

@@ -155,6 +155,7 @@ func (f failover) isNoOutage() bool {
 }
 
 func TestFailover(t *testing.T) {
+	skipIfShort(t)
 	t.Parallel()
 	sqltest.Require(t, "postgres")
 	for _, c := range clients {
