@@ -2,7 +2,7 @@
 // front of each node of a [core.Backend]. While a breaker is open, that node's keys are locked in
 // memory.
 //
-//	locks, err := core.New(fallback.Wrap(core.Redis(rdb)), core.WithPrefix("shop:lock:"))
+//	locks, err := core.New(fallback.Wrap(core.Redis(rdb), fallback.WithMaxMemory(64<<20)), core.WithPrefix("shop:lock:"))
 //
 // The [guide to the fallback] says which routes should use one. Jobs should not.
 //
@@ -15,6 +15,8 @@
 //
 // When a node recovers, the process writes its leases to it, and no call for a key is sent before
 // that key's leases. If another process holds the key by then, the local lease is lost at once.
+// Results and cooldowns are written after the leases, 64 at a time. Until then they stay in memory,
+// without a limit unless [WithMaxMemory] sets one.
 //
 // # When the breaker opens
 //
