@@ -24,10 +24,13 @@ const (
 
 	// pglockRelease has these formats too, and format 1 of pglock's table.
 	pglockRelease = "7463b3cba197ee1a4b6cd98b607ed8a62c9928f5"
+
+	// lockNamesRelease has the same formats as pglockRelease.
+	lockNamesRelease = "fecf0c8a53c82e587f0897b5e5ece0f605403f88"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
