@@ -24,8 +24,9 @@ func WithFingerprint(key KeyFunc) Option {
 // effect without WithReplay. Of WithFingerprint and WithoutFingerprint, the last one applies.
 //
 // Over HTTP/1, a body of known length is read and discarded before a replay, unless the client waits
-// for "100 Continue". Only a limit outside the lock bounds its size. A client that is still sending a
-// chunked body, or that is rejected, may see a broken connection.
+// for "100 Continue". Only a limit outside the lock bounds its size, and a timeout there must allow
+// for the upload. A client that is still sending a chunked body, or that is rejected, may see a broken
+// connection.
 func WithoutFingerprint() Option {
 	return func(m *middleware) { m.Fingerprint, m.fingerprint = web.NoFingerprint, nil }
 }

@@ -69,6 +69,11 @@ func (x *exchange) FingerprintValue() (string, error) {
 // DiscardBody drops the rest of a streamed body before a replay. fasthttp has read any other body,
 // and has already sent "100 Continue" to a client that waits for it.
 func (x *exchange) DiscardBody() {
+	// An outer timeout gives the connection back to fasthttp when it fires, and cannot end this read.
+	if _, mayTimeOut := x.request.Context().Deadline(); mayTimeOut {
+		return
+	}
+
 	if request := x.c.Request(); request.IsBodyStream() {
 		_, _ = io.Copy(io.Discard, request.BodyStream()) // the response is worth sending anyway
 	}

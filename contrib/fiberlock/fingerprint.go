@@ -24,8 +24,8 @@ func WithFingerprint(key KeyFunc) Option {
 // effect without WithReplay. Of WithFingerprint and WithoutFingerprint, the last one applies.
 //
 // With StreamRequestBody, a body of known length is read and discarded before a replay, and only
-// ReadTimeout bounds the time for that. A client that is still sending a chunked body, or that is
-// rejected, may see a broken connection.
+// ReadTimeout bounds the time for that. A client that is still sending may see a broken connection if
+// its body is chunked, if it is rejected, or if the lock is inside a timeout middleware.
 func WithoutFingerprint() Option {
 	return func(m *middleware) { m.Fingerprint, m.fingerprint = web.NoFingerprint, nil }
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gofiber/fiber/v3"
+	"github.com/gofiber/fiber/v3/middleware/timeout"
 
 	"github.com/latchkit/latchkit/contrib/fiberlock"
 	"github.com/latchkit/latchkit/core"
@@ -18,10 +19,14 @@ import (
 // These tests repeat the shared suite's cases about uploads on fasthttp's own server.
 
 // serveUploads starts an app that has a stored response for the key "done", and returns its address.
-func serveUploads(t *testing.T, config fiber.Config) string {
+// Each of outer wraps the lock.
+func serveUploads(t *testing.T, config fiber.Config, outer ...func(fiber.Handler) fiber.Handler) string {
 	app := fiber.New(config)
 	lock := fiberlock.By(fiberlock.Header("K"), fiberlock.WithLocker(locktest.New(t, core.WithWait(time.Minute))),
 		fiberlock.WithReplay(time.Hour), fiberlock.WithoutFingerprint())
+	for _, wrap := range outer {
+		lock = wrap(lock)
+	}
 	app.Post("/o/:id", lock, func(c fiber.Ctx) error { return c.SendString("run 1") })
 
 	s := serve(t, app)
@@ -65,4 +70,13 @@ func TestReplay_StreamedUploadEndsEarly(t *testing.T) {
 		t.Fatal(err)
 	}
 	adaptertest.WantReplay(t, conn)
+}
+
+// The client never sends the rest of its body, so only a server that leaves it unread responds.
+func TestReplay_StreamedUploadInsideATimeout(t *testing.T) {
+	addr := serveUploads(t, fiber.Config{StreamRequestBody: true}, func(lock fiber.Handler) fiber.Handler {
+		return timeout.New(lock, timeout.Config{Timeout: time.Hour})
+	})
+	const prefetched = 8 << 10 // fasthttp reads this much before it calls a handler
+	adaptertest.WantReplay(t, adaptertest.SendUpload(t, addr, adaptertest.UploadHead("HTTP/1.1", adaptertest.UploadSize), prefetched))
 }

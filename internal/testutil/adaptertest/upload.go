@@ -172,15 +172,17 @@ func (a Idempotency[K, O, M]) testUploadIsNotRequested(t *testing.T) {
 func (a Idempotency[K, O, M]) testSlowUpload(t *testing.T) {
 	const length, piece = 1 << 20, 16 << 10
 	for name, c := range map[string]struct {
-		pieces int
-		want   time.Duration // from the last piece to the replay
+		pieces       int
+		writeTimeout time.Duration
+		want         time.Duration // from the last piece to the replay
 	}{
-		"it keeps sending": {length / piece, 0},
-		"it stops":         {1, 30 * time.Second},
+		"it keeps sending":         {length / piece, 0, 0},
+		"it outlasts WriteTimeout": {length / piece, time.Minute, 0},
+		"it stops":                 {1, 0, 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				server := &http.Server{Handler: a.mountUploads(t, a.WithoutFingerprint())}
+				server := &http.Server{Handler: a.mountUploads(t, a.WithoutFingerprint()), WriteTimeout: c.writeTimeout}
 				listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 				go func() { _ = server.Serve(listener) }()
 				t.Cleanup(func() {

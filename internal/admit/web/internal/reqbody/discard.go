@@ -3,6 +3,7 @@ package reqbody
 import (
 	"io"
 	"net/http"
+	"time"
 )
 
 // IsUnbuffered reports whether r has a body of known length that has not been buffered. A body of
@@ -22,4 +23,10 @@ func Discard(w http.ResponseWriter, r *http.Request) {
 	body, done := limitReadRate(w, r, maxReadCredit)
 	defer done()
 	_, _ = io.Copy(io.Discard, body) // the response is worth sending anyway
+
+	// The server's WriteTimeout has run since the header arrived. The handler of an upload may extend
+	// it, but that handler does not run now.
+	if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && server.WriteTimeout > 0 {
+		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(server.WriteTimeout))
+	}
 }
