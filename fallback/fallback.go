@@ -76,6 +76,7 @@ type Backend struct {
 
 	forgotten        int // completions since the last log line about them
 	lastForgottenLog time.Time
+	isWritingBack    bool // the last recovery was logged with a backlog, whose end is not logged yet
 }
 
 // Name returns the name of the wrapped backend.

@@ -38,13 +38,25 @@ func (n *node) logOngoingOutageLocked() {
 }
 
 func (n *node) logRecoveryLocked() {
+	kept := n.backend.holds.memory.bytes // what is still to be written back
+	n.backend.isWritingBack = kept > 0
+
 	if n.takenElsewhere == 0 {
-		n.logLocked(slog.LevelInfo, "the lock backend has recovered")
+		n.logLocked(slog.LevelInfo, "the lock backend has recovered", "kept_bytes", kept)
 		return
 	}
 	n.logLocked(slog.LevelWarn, "the lock backend has recovered; leases whose keys other processes had taken are lost",
 		"keys", n.takenElsewhere,
+		"kept_bytes", kept,
 		"next", "look for work that ran twice; fallback.WithOnDegraded reports the keys")
+}
+
+// logWriteBackEndLocked reports that a backlog which has outlasted a recovery is gone, if it is.
+func (b *Backend) logWriteBackEndLocked() {
+	if b.isWritingBack && b.holds.memory.bytes == 0 {
+		b.isWritingBack = false
+		b.logLocked(slog.LevelInfo, "the fallback has finished its write-back")
+	}
 }
 
 // logForgottenLocked reports that a completion of the given age was forgotten, at most once a minute.

@@ -40,22 +40,30 @@ func (a *memoryAccount) refund(own *hold) {
 	}
 }
 
-// keepLocked charges for the new completion of own, and forgets older ones that exceed the limit.
-func (b *Backend) keepLocked(own *hold) {
+// enforceMaxMemoryLocked forgets the oldest completions that exceed the limit, but never the newest.
+func (b *Backend) enforceMaxMemoryLocked() {
 	account, limit := &b.holds.memory, b.settings.maxMemory
-	account.charge(own)
-
 	for limit > 0 && account.bytes > limit && account.charges.Len() > 1 {
-		b.forgetLocked(account.charges.Front().Value.(charge))
+		oldest := account.charges.Front().Value.(charge)
+		b.logForgottenLocked(time.Since(oldest.completedAt))
+		b.forgetLocked(oldest.hold)
 	}
 }
 
-// forgetLocked drops a completion. Its record goes only once the engine has been notified, because
-// a repeat by the engine would otherwise bring it back as a new one.
-func (b *Backend) forgetLocked(oldest charge) {
-	own := oldest.hold
+// forgetStoredLocked forgets the completions that a resync has stored on n. Their next repeat would
+// do that too, but after a long outage it is minutes away, and Close would count them as lost.
+func (b *Backend) forgetStoredLocked(n *node) {
+	for _, own := range b.holds.byOwner {
+		if own.node == n && own.completionStored {
+			b.forgetLocked(own)
+		}
+	}
+}
+
+// forgetLocked drops a completion from this process. Its record goes only once the engine has been
+// notified, because the engine's next repeat would otherwise bring it back.
+func (b *Backend) forgetLocked(own *hold) {
 	b.holds.memory.refund(own)
-	b.logForgottenLocked(time.Since(oldest.completedAt))
 
 	b.notifyLocked(driver.Forgotten{Key: own.Key, Owner: own.Owner})
 	b.engineEvents.add(func() {

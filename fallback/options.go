@@ -107,7 +107,8 @@ func WithMaxLocalHold(d time.Duration) Option {
 
 // WithMaxMemory limits the memory of the stored responses, results and cooldowns that pile up during
 // an outage. bytes must be above 0. Each costs the size of its result, three times its key, and
-// about 2,300 bytes. The garbage collector adds to that, so allow the process three times the limit.
+// about 2,300 bytes. Tracing, the garbage collector and the write-back add to that, so allow the
+// process five times the limit.
 //
 // Past the limit the oldest are forgotten, and a retry of their work runs again. That is logged once
 // a minute. The newest is always kept, and so are held locks and the results of leases that the

@@ -67,6 +67,9 @@ func (n *node) resyncLocked() error {
 	}
 
 	n.lastResyncFailed = run.err != nil
+	if run.err == nil {
+		b.forgetStoredLocked(n)
+	}
 	return run.err
 }
 
@@ -121,8 +124,11 @@ func (n *node) unsyncedHolds(key string) []hold {
 		if own.node != n {
 			continue
 		}
-		if own.state == stored && n.breakerOpen() {
-			b.holds.setState(own, uncertain) // the node may have lost its data in the outage
+		if n.breakerOpen() { // the node may have lost its data in the outage
+			own.completionStored = false
+			if own.state == stored {
+				b.holds.setState(own, uncertain)
+			}
 		}
 
 		switch {

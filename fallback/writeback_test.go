@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 // The tests of long outages on real servers are in tests/outage.
@@ -133,6 +135,85 @@ func TestWriteBack_SlowServer(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The engine's next repeats are up to 5 s away when the resync ends.
+func TestWriteBack_EndsWithTheResync(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		var log logtest.Buffer
+		s := &slowCompletionStore{store: newStore()}
+		locks := newEngine(t, fallback.Wrap(s, logTo(&log)))
+		openBreaker(t, s.store, locks, down)
+		completeOrders(t, locks, 0, 10_000, nil)
+		s.set("", none)
+		wantState(t, locks, "", "closed")
+		synctest.Wait()
+
+		closeWithin(t, locks, time.Millisecond)
+		if want := `recovered" backend=redis node="" kept_bytes=0`; !strings.Contains(log.String(), want) {
+			t.Errorf("the log lacks %s:\n%s", want, log.String())
+		}
+		wantKept(t, newEngine(t, s.store), strings.Repeat("x", 10_000))
+	})
+}
+
+// The first resync has stored some completions, and the second does not get to send all of them.
+func TestWriteBack_ServerLosesItsDataMeanwhile(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		const backlog = 12_000
+		s := &slowCompletionStore{store: newStore(), delay: 100 * time.Millisecond}
+		locks := newEngine(t, fallback.Wrap(s))
+		openBreaker(t, s.store, locks, down)
+		recoverWithBacklog(t, s, locks, backlog)
+		time.Sleep(250 * time.Millisecond)
+
+		// The process has dropped some completions because they were stored. The server keeps only those.
+		s.set("", down)
+		wantState(t, locks, "", "open")
+		var dropped []string
+		for i := range backlog {
+			if !isCompleted(t, locks, orderKey(i)) {
+				dropped = append(dropped, orderKey(i))
+			}
+		}
+		s.restart()
+		for _, key := range dropped {
+			h := driver.Hold{Key: driver.Key{Name: key}, Owner: driver.NewOwner()}
+			_, _ = s.memory.Release(t.Context(), h, driver.After{Keep: time.Hour, Late: true})
+		}
+
+		s.set("", none)
+		closeWithin(t, locks, 5*time.Minute)
+		elsewhere := newEngine(t, s.store)
+		for i := range backlog {
+			if !isCompleted(t, elsewhere, orderKey(i)) {
+				t.Fatalf("%s is free, want it to be stored again", orderKey(i))
+			}
+		}
+	})
+}
+
+func TestWriteBack_LogsItsEnd(t *testing.T) {
+	onFakeClock(t, func(t *testing.T) {
+		const line = "has finished its write-back"
+		var log logtest.Buffer
+		s := &slowCompletionStore{store: newStore(), delay: 300 * time.Millisecond}
+		locks := newEngine(t, fallback.Wrap(s, logTo(&log)))
+		openBreaker(t, s.store, locks, down)
+		recoverWithBacklog(t, s, locks, 1000)
+		wantState(t, locks, "", "closed")
+		synctest.Wait()
+		if text := log.String(); strings.Contains(text, line) || strings.Contains(text, "kept_bytes=0") {
+			t.Errorf("when the breaker closes the log is as follows, want it to show a backlog:\n%s", text)
+		}
+
+		time.Sleep(time.Minute)
+		release(t, acquire(t, locks, "later"))
+		synctest.Wait()
+		if n := strings.Count(log.String(), line); n != 1 {
+			t.Errorf("the log has %q %d times, want once:\n%s", line, n, log.String())
+		}
+	})
 }
 
 func TestWriteBack_LargeResults(t *testing.T) {

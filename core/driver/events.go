@@ -42,8 +42,9 @@ type Degraded struct {
 	Reason string // as in Grant.Degraded
 }
 
-// Forgotten reports that the backend has dropped a completion for which it returned [ErrLater]. The
-// engine drops its own copy and stops repeating the Release, so the work can run again.
+// Forgotten reports that the backend has dropped its local copy of a completion for which it returned
+// [ErrLater], because it has stored the completion or lacks the memory. The engine drops its own copy
+// and stops repeating the Release.
 type Forgotten struct {
 	Key   Key
 	Owner string

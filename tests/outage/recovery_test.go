@@ -93,16 +93,17 @@ func (r recovery) run(t *testing.T) {
 		}
 		return err
 	})
-	awaitHeapBelow(t, before+grown/20+retainedHeap)
 
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // as in the manual's shutdown
 	defer cancel()
 	must(t, s.locks.Close(ctx))
+	testwait.Until(t, "the memory comes back", func() bool { return heapSize() < before+grown/20+retainedHeap })
 }
 
 const (
-	// longestBackoff is more than the time between two repeats of a completion in the largest case.
-	longestBackoff = 4 * time.Minute
+	// writeBackLimit covers the resync of the largest case, and the 3 minutes until the engine repeats
+	// a completion that the resync had to skip.
+	writeBackLimit = 6 * time.Minute
 	// retainedHeap is the memory of the connections, and of the ended goroutines that Go keeps for reuse.
 	retainedHeap = 8 << 20
 )
@@ -115,22 +116,13 @@ func (s *service) isStored(key string) bool {
 // awaitStored waits until the backend has the completion of every key.
 func (s *service) awaitStored(t *testing.T, keys []string) {
 	t.Helper()
-	deadline := time.Now().Add(longestBackoff)
+	deadline := time.Now().Add(writeBackLimit)
 	inParallel(t, len(keys), func(i int) error {
 		for ; !s.isStored(keys[i]); time.Sleep(500 * time.Millisecond) {
 			if time.Now().After(deadline) {
-				return fmt.Errorf("completion %d of %d is not stored after %v", i, len(keys), longestBackoff)
+				return fmt.Errorf("completion %d of %d is not stored after %v", i, len(keys), writeBackLimit)
 			}
 		}
 		return nil
 	})
-}
-
-func awaitHeapBelow(t *testing.T, limit int) {
-	t.Helper()
-	for deadline := time.Now().Add(longestBackoff); heapSize() > limit; time.Sleep(500 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the heap has %d kB, want it to fall below %d kB", heapSize()>>10, limit>>10)
-		}
-	}
 }
