@@ -45,7 +45,7 @@ func BenchmarkAcquire(b *testing.B) {
 }
 
 // BenchmarkWriteBack measures how long a Redis that is 1 ms away takes to get the 20,000 responses
-// of an outage, from the probe that finds it healthy.
+// of an outage, from the probe that finds it healthy. s-until-closed also includes the wait of Close.
 func BenchmarkWriteBack(b *testing.B) {
 	const responses = 20_000
 	server := redistest.Start(b)
@@ -63,12 +63,14 @@ func BenchmarkWriteBack(b *testing.B) {
 		proxy.Latency(time.Millisecond)
 		testwait.Until(b, "the probe", func() bool { return breakerStates(locks)[""] != "open" })
 		b.StartTimer()
+		began := time.Now()
 		testwait.Until(b, "the write-back", func() bool { return direct.DBSize(b.Context()).Val() >= responses })
 
 		b.StopTimer()
 		if err := locks.Close(b.Context()); err != nil {
 			b.Fatal(err)
 		}
+		b.ReportMetric(time.Since(began).Seconds(), "s-until-closed")
 	}
 }
 
