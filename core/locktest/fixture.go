@@ -45,7 +45,7 @@ func (f *fixture) wantBusy(l core.Locker, key string, opts ...core.Option) *core
 	lease, err := l.Acquire(f.Context(), key, opts...)
 	if err == nil {
 		lease.Release(context.Background())
-		f.Fatalf("acquire %q: got a lease while it is held", key)
+		f.Fatalf("acquire %q: got a lease, want ErrNotAcquired", key)
 	}
 
 	var busy *core.NotAcquiredError

@@ -14,7 +14,9 @@ import (
 // ForceRelease run if it is a driver.Inspector, whether or not it counts waiters.
 //
 // The suite injects no faults, so a Backend needs its own tests of the errors that it returns when
-// its server fails. Package [github.com/latchkit/latchkit/core/driver] states the rules.
+// its server fails. Package [github.com/latchkit/latchkit/core/driver] states the rules. Run
+// [github.com/latchkit/latchkit/core/driver/drivertest] too, which checks them call by call and
+// covers stored results. Some subtests lose leases on purpose, so expect "lease lost" in the log.
 func Run(t *testing.T, newBackend func(t *testing.T) core.Backend) {
 	for _, c := range slices.Concat(basicCases, handOffCases, modeCases, featureCases) {
 		t.Run(c.name, func(t *testing.T) {
