@@ -82,7 +82,6 @@ func (own *hold) extendTo(t time.Time) {
 // queueReleaseLocked records that the remote backend has yet to learn of h's release.
 func (b *Backend) queueReleaseLocked(n *node, h driver.Hold, after driver.After) {
 	own, now := b.holds.track(n, h), time.Now()
-	isFirstCall := !after.Late
 	after.Late = true
 	switch {
 	case after.Keep > 0:
@@ -93,12 +92,6 @@ func (b *Backend) queueReleaseLocked(n *node, h driver.Hold, after driver.After)
 		own.expires = now.Add(after.Keep)
 		if isNewLocalCompletion {
 			b.holds.memory.charge(own)
-		}
-
-		// A repeat must not push others out. It may have been in flight when its completion was
-		// forgotten, and the engine then rolls it back next.
-		if isNewLocalCompletion && isFirstCall {
-			b.enforceMaxMemoryLocked()
 		}
 	case own.isCompleted() && now.Before(own.expires):
 		// This release rolls back an earlier attempt by the same owner. The completion stays.

@@ -40,13 +40,29 @@ func (a *memoryAccount) refund(own *hold) {
 	}
 }
 
-// enforceMaxMemoryLocked forgets the oldest completions that exceed the limit, but never the newest.
-func (b *Backend) enforceMaxMemoryLocked() {
+// enforceMaxMemory forgets the oldest completions that exceed the limit, but never the newest.
+//
+// Only the first Release of a completion calls it. A repeat must not push others out, because it may
+// have been in flight when its own completion was forgotten. The engine then rolls it back next.
+func (b *Backend) enforceMaxMemory() {
 	account, limit := &b.holds.memory, b.settings.maxMemory
-	for limit > 0 && account.bytes > limit && account.charges.Len() > 1 {
+	if limit == 0 {
+		return
+	}
+
+	b.mu.Lock()
+	hasForgotten := false
+	for account.bytes > limit && account.charges.Len() > 1 {
 		oldest := account.charges.Front().Value.(charge)
 		b.logForgottenLocked(time.Since(oldest.completedAt))
 		b.forgetLocked(oldest.hold)
+		hasForgotten = true
+	}
+	b.mu.Unlock()
+
+	// One goroutine frees the memory. Without this wait, many requests on a busy CPU would outrun it.
+	if hasForgotten {
+		b.engineEvents.flush()
 	}
 }
 

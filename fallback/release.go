@@ -113,6 +113,9 @@ func (b *Backend) completeAndUnlock(ctx context.Context, n *node, own *hold, h d
 	if isWriteBack(after) {
 		return b.writeBack(ctx, n, h, len(after.Result), false)
 	}
+	if state == localOnly {
+		b.enforceMaxMemory()
+	}
 
 	if state != stored {
 		after.Late = true // stores the completion even if the remote backend does not have the hold
@@ -143,8 +146,11 @@ func (b *Backend) releaseInOutageAndUnlock(ctx context.Context, n *node, own *ho
 	}
 	b.mu.Unlock()
 
-	if isFirstCall && state != localOnly {
+	switch {
+	case isFirstCall && state != localOnly:
 		b.releaseBestEffort(ctx, n, h, after)
+	case isFirstCall:
+		b.enforceMaxMemory()
 	}
 	if after.Keep > 0 {
 		return others, driver.ErrLater
