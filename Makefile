@@ -69,11 +69,12 @@ test: ## Run the library's tests with the race detector; installs Redis, Postgre
 
 # A process that gets no CPU for a second takes a healthy Redis for a dead one, and the tests of the
 # transport never accept that. So they run alone, or whatever runs beside them has a lower priority.
+# tests/outage starts first, so that it has ended before the overload tests of pglock need the CPU.
 .PHONY: test-transport test-others
 test-transport:
 	go test -vet=off -count=1 ./core/internal/redisconn
 test-others:
-	nice go test -p 6 -vet=off -count=1 $$(echo "$(LIBRARY_PACKAGES)" | grep -v '/redisconn$$')
+	nice go test -p 6 -vet=off -count=1 ./tests/outage $$(echo "$(LIBRARY_PACKAGES)" | grep -v -e '/redisconn$$' -e '/tests/outage$$')
 
 .PHONY: test-mariadb
 test-mariadb: export LATCHKIT_DATABASES := mariadb
