@@ -47,6 +47,9 @@ func (p *payments) newInstance(locks *core.Locks) http.Handler {
 		p.mu.Lock()
 		p.runs[c.GetHeader("Idempotency-Key")]++
 		p.mu.Unlock()
+
+		// Without a length, a response is not stored if the deadline passes just after it has begun.
+		c.Header("Content-Length", fmt.Sprint(len(p.response)))
 		c.String(http.StatusCreated, p.response)
 	})
 	return r
