@@ -193,7 +193,7 @@ test-postgres: ## Test pglock and sqllock behind PgBouncer, and on the newest Po
 
 # -p 1: the tests check how soon a service recovers, so nothing runs beside them.
 .PHONY: test-outages
-test-outages: servers ## Test long outages, every failover of pglock and every state of its table; takes about 20 minutes
+test-outages: servers ## Test long outages, every failover of pglock and every state of its table; takes 10 to 15 minutes
 	go test -p 1 -count=1 -timeout 1h ./tests/outage ./tests/pglock -run '^Test(Recovery|WithMaxMemory|Failover|Statements_ReadOnlyTheirRows)$$' -v -outages.all
 
 .PHONY: test-clients
