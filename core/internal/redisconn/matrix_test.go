@@ -141,7 +141,8 @@ func (s matrixServers) test(t testing.TB, c combination) {
 		return
 	}
 
-	store := healthyStore{t, open(t, rdb)}
+	backend := open(t, rdb)
+	store := healthyStore{t, backend}
 	other := open(t, s.directClient(t, c))
 	h := func() driver.Hold { return hold(t.Name()) }
 
@@ -161,7 +162,17 @@ func (s matrixServers) test(t testing.TB, c combination) {
 	must(t, store.retry(func() error { return release(store, third) }))
 
 	s.testReplicas(t, c, store)
-	testOutage(t, c, store.Backend, proxies)
+
+	// Silent sentinels are an outage only once the master's address is known. Calls start its lookup,
+	// which runs in the background and can time out several times at a distance.
+	eventually(t, "the master's address", func() bool {
+		if !backend.Router().LacksSentinelMaster() {
+			return true
+		}
+		forbidOutage(t, release(store, h()))
+		return false
+	})
+	testOutage(t, c, backend, proxies)
 }
 
 // testReplicaOnly expects errors that name the setting. The first calls to a distant server may run

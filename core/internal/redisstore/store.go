@@ -74,6 +74,9 @@ func (s *Store) Watch(key driver.Key, wake func(turn string)) (stop func()) {
 	return s.router.Subscribe(keysOf(key).companion(waitQueue), wake)
 }
 
+// Router returns the router through which the store sends its commands.
+func (s *Store) Router() *redisconn.Router { return s.router }
+
 // Close closes the pub/sub connection, unless another engine on the same store still watches a key.
 func (s *Store) Close() error { return s.router.Close() }
 
