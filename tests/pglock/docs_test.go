@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -37,13 +38,19 @@ func readFile(t *testing.T, path string) string {
 }
 
 // pageBlocks returns the page's blocks in a language, and checks that there are n of them.
-func pageBlocks(t *testing.T, language string, n int) (blocks []string) {
+func pageBlocks(t *testing.T, language string, n int) []string {
 	t.Helper()
-	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(readFile(t, page), -1) {
+	return blocksOf(t, page, language, n)
+}
+
+// blocksOf is like pageBlocks for any page.
+func blocksOf(t *testing.T, path, language string, n int) (blocks []string) {
+	t.Helper()
+	for _, match := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(readFile(t, path), -1) {
 		blocks = append(blocks, match[1])
 	}
 	if len(blocks) != n {
-		t.Fatalf("%s has %d %s blocks, and the test runs %d", page, len(blocks), language, n)
+		t.Fatalf("%s has %d %s blocks, and the test runs %d", path, len(blocks), language, n)
 	}
 	return blocks
 }
@@ -68,15 +75,22 @@ func (d connectorDriver) OpenConnector(string) (driver.Connector, error) { retur
 func (d connectorDriver) Open(string) (driver.Conn, error)               { return d.Connect(context.Background()) }
 
 // Call it once, because a name can be registered only once.
-func newLocksWithPassword(config pgx.ConnConfig, password func(context.Context) (string, error)) (*core.Locks, error) {
-	config.Tracer = nil // a tracer would log owner tokens and stored responses
-	connector := stdlib.GetConnector(config, stdlib.OptionBeforeConnect(func(ctx context.Context, c *pgx.ConnConfig) (err error) {
-		if c.Password, err = password(ctx); err != nil {
-			return errors.New("fetch the password: " + err.Error()) // not wrapped, or its failed dial would count as an outage
+func newLocksWithCredentials(config pgx.ConnConfig, current func(context.Context) (user, password string, err error)) (*core.Locks, error) {
+	fetch := stdlib.OptionBeforeConnect(func(ctx context.Context, c *pgx.ConnConfig) (err error) {
+		if c.User, c.Password, err = current(ctx); err != nil {
+			return errors.New("fetch the credentials: " + err.Error()) // not wrapped, or its failed dial would count as an outage
 		}
 		return nil
-	}))
-	sql.Register("locks", connectorDriver{connector})
+	})
+	dropOldRole := stdlib.OptionResetSession(func(ctx context.Context, conn *pgx.Conn) error {
+		if user, _, err := current(ctx); err == nil && user != conn.Config().User {
+			return driver.ErrBadConn // database/sql opens another connection
+		}
+		return nil
+	})
+
+	config.Tracer = nil // a tracer would log owner tokens and stored responses
+	sql.Register("locks", connectorDriver{stdlib.GetConnector(config, fetch, dropOldRole)})
 	return core.New(pglock.Backend("locks", config.ConnString()), core.WithPrefix("shop:lock:"))
 }
 
@@ -127,17 +141,16 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 	}
 	t.Parallel()
 	db := newDatabase(t, startPostgres(t), clients[0])
-	const user = sqltest.PostgresPasswordUser
-	db.exec("CREATE ROLE " + user + " LOGIN SUPERUSER")
-	config, err := pgx.ParseConfig(db.dsn() + " user=" + user)
+	config, err := pgx.ParseConfig(db.dsn())
 	must(t, err)
 
-	var current atomic.Value
-	locks, err := newLocksWithPassword(*config, func(context.Context) (string, error) {
-		if password, ok := current.Load().(string); ok {
-			return password, nil
+	type credentials struct{ user, password string }
+	var current atomic.Pointer[credentials]
+	locks, err := newLocksWithCredentials(*config, func(context.Context) (string, string, error) {
+		if c := current.Load(); c != nil {
+			return c.user, c.password, nil
 		}
-		return "", &net.OpError{Op: "dial", Err: errors.New("the vault is down")}
+		return "", "", &net.OpError{Op: "dial", Err: errors.New("the vault is down")}
 	})
 	must(t, err)
 	defer locks.Close(t.Context())
@@ -145,12 +158,45 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 	_, err = locks.Acquire(t.Context(), "k")
 	wantInconclusive(t, err)
 
+	// The password of one role changes.
+	const user = sqltest.PostgresPasswordUser
+	db.issueRole(user)
 	for _, password := range []string{"first", "second"} {
-		current.Store(password)
+		current.Store(&credentials{user, password})
 		db.exec("ALTER ROLE " + user + " PASSWORD '" + password + "'")
 		db.exec(`SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = $1`, user)
 		must(t, acquire(t, locks, password, core.WithWait(time.Minute)).Release(t.Context()))
 	}
+
+	// The role is replaced while its connections are open.
+	leader := acquire(t, locks, "leader")
+	defer leader.Release(t.Context())
+	for _, next := range []string{"second_role", "third_role"} {
+		db.issueRole(next)
+		db.revokeRole(current.Swap(&credentials{user: next}).user)
+
+		inParallel(t, 8, func(i int) error {
+			return core.Do(t.Context(), locks, fmt.Sprint("order:", i), func(context.Context) error { return nil })
+		})
+		must(t, leader.Extend(t.Context(), time.Minute))
+	}
+
+	// Open connections outlast a failure to fetch the credentials.
+	current.Store(nil)
+	must(t, leader.Extend(t.Context(), time.Minute))
+}
+
+// issueRole creates a role that may use the table.
+func (db *database) issueRole(role string) {
+	db.t.Helper()
+	db.exec(fmt.Sprintf(`CREATE ROLE %[1]s LOGIN; GRANT USAGE ON SCHEMA %[2]s TO %[1]s;
+		GRANT SELECT, INSERT, UPDATE, DELETE ON latchkit_locks TO %[1]s`, role, db.name))
+}
+
+// revokeRole drops a role and leaves its sessions open, as Vault does.
+func (db *database) revokeRole(role string) {
+	db.t.Helper()
+	db.exec(fmt.Sprintf(`DROP OWNED BY %[1]s; DROP ROLE %[1]s`, role))
 }
 
 func TestPage_SQL(t *testing.T) {

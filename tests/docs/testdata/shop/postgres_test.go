@@ -16,7 +16,7 @@ import (
 
 //docs:block docs/postgres.md func newLocksBesidePool(
 
-//docs:block docs/postgres.md func newLocksWithPassword(
+//docs:block docs/postgres.md func newLocksWithCredentials(
 
 // queryLog is a tracer of pgx. Like any, it is given each statement with its arguments.
 type queryLog struct {
@@ -47,8 +47,9 @@ func TestPostgres_LocksDropThePoolsTracer(t *testing.T) {
 
 	for name, open := range map[string]func(*pgxpool.Pool) (*core.Locks, error){
 		"pool": newLocksBesidePool,
-		"password": func(pool *pgxpool.Pool) (*core.Locks, error) {
-			return newLocksWithPassword(*pool.Config().ConnConfig, func(context.Context) (string, error) { return "", nil })
+		"credentials": func(pool *pgxpool.Pool) (*core.Locks, error) {
+			config := *pool.Config().ConnConfig
+			return newLocksWithCredentials(config, func(context.Context) (string, string, error) { return config.User, "", nil })
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
