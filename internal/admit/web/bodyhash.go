@@ -1,6 +1,7 @@
 package web
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -16,8 +17,9 @@ import (
 // middleware has consumed the body by parsing it as a form, the form stands for it.
 func BodyHash(r *http.Request) (string, error) {
 	body, err := reqbody.Bytes(r)
+	isConsumed := errors.Is(err, reqbody.ErrConsumed) || err == nil && isRestOfForm(r, body)
 	switch {
-	case errors.Is(err, reqbody.ErrConsumed) && extract.IsFormParsed(r):
+	case isConsumed && extract.IsFormParsed(r):
 		body, err = encodeParsedForm(r)
 	case strings.HasPrefix(strings.ToLower(reqbody.MediaType(r)), "multipart/"):
 		body = withoutBoundary(r, body)
@@ -31,6 +33,14 @@ func BodyHash(r *http.Request) (string, error) {
 
 	sum := sha256.Sum256(body)
 	return hex.EncodeToString(sum[:]), nil
+}
+
+// isRestOfForm reports whether body is blank although a form with content was parsed from it. A
+// consumed body of unknown length looks like that if the parser has stopped before its last chunk, or
+// if a middleware has wrapped it.
+func isRestOfForm(r *http.Request, body []byte) bool {
+	hasContent := len(r.PostForm) > 0 || r.MultipartForm != nil && len(r.MultipartForm.File) > 0
+	return r.ContentLength < 0 && hasContent && len(bytes.TrimSpace(body)) == 0
 }
 
 // encodeParsedForm returns the fields of a parsed form in sorted order, and a hash of its files.

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"io"
 	"mime/multipart"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 
 	"github.com/latchkit/latchkit/internal/admit"
@@ -47,5 +50,99 @@ func TestBodyHash_FormParsedByOuterMiddleware(t *testing.T) {
 	drained.PostFormValue("csrf")
 	if hash, err := BodyHash(drained); reasonOf(err) != admit.Misuse {
 		t.Errorf("a body that was gone before it was parsed: got %q, %v; want the reason Misuse", hash, err)
+	}
+}
+
+// readParsedForm sends a form to a server that parses it and then calls read. It returns the result,
+// or the reason of the error. With isChunked, the body ends with late only after the parser has
+// returned.
+func readParsedForm(t *testing.T, form parsedForm, isChunked bool, read Value[*http.Request]) (string, admit.Reason) {
+	t.Helper()
+	var value string
+	var reason admit.Reason
+	rest, restWriter := io.Pipe()
+	end := func() {
+		_, _ = io.WriteString(restWriter, form.late)
+		_ = restWriter.Close()
+	}
+
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if form.isWrapped {
+			r.Body = struct{ io.ReadCloser }{r.Body}
+		}
+		r.PostFormValue("csrf")
+		if isChunked && form.endsLate {
+			end()
+		}
+
+		var err error
+		value, err = read(r)
+		reason = reasonOf(err)
+	}))
+
+	body := io.Reader(strings.NewReader(form.body + form.late))
+	switch {
+	case isChunked && form.endsLate:
+		body = io.MultiReader(strings.NewReader(form.body), rest)
+	case isChunked:
+		body = io.MultiReader(body)
+	}
+	response, err := server.Client().Post(server.URL, form.contentType, body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	response.Body.Close()
+	server.Close() // waits for the handler
+	return value, reason
+}
+
+type parsedForm struct {
+	contentType, body, late string
+	endsLate                bool
+	isWrapped               bool // as by a size limit or by tracing
+}
+
+const uploadType = "multipart/form-data; boundary=b"
+
+func TestParsedForm_InChunksReadsAsWithALength(t *testing.T) {
+	const field = "--b\r\nContent-Disposition: form-data; name=\"amount\"\r\n\r\n5\r\n"
+	const file = "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"a.txt\"\r\n\r\ninvoice\r\n"
+	const closing = "--b--\r\n"
+	hash := map[string]Value[*http.Request]{"BodyHash": BodyHash}
+	all := map[string]Value[*http.Request]{"BodyHash": BodyHash, "Form": Form("amount"), "the fingerprint": defaultFingerprint}
+
+	for name, c := range map[string]struct {
+		form    parsedForm
+		readers map[string]Value[*http.Request]
+	}{
+		"a field and a file":   {parsedForm{contentType: uploadType, body: field + file + closing, endsLate: true}, all},
+		"only a file":          {parsedForm{contentType: uploadType, body: file + closing, endsLate: true}, hash},
+		"a late line break":    {parsedForm{contentType: uploadType, body: field + closing, late: "\r\n", endsLate: true}, hash},
+		"multipart, wrapped":   {parsedForm{contentType: uploadType, body: field + closing, isWrapped: true}, all},
+		"URL-encoded, wrapped": {parsedForm{contentType: formType, body: "amount=5", isWrapped: true}, all},
+	} {
+		for reader, read := range c.readers {
+			want, _ := readParsedForm(t, c.form, false, read)
+			if got, reason := readParsedForm(t, c.form, true, read); got != want || reason != 0 {
+				t.Errorf("%s of %s: got %q and the reason %q, want %q", reader, name, got, reason, want)
+			}
+		}
+	}
+}
+
+func TestBodyHash_ParsedFormWithoutContentIsABadRequest(t *testing.T) {
+	for name, c := range map[string]struct {
+		form      parsedForm
+		isChunked bool
+	}{
+		"multipart":             {parsedForm{contentType: uploadType}, false},
+		"URL-encoded":           {parsedForm{contentType: formType}, false},
+		"multipart in chunks":   {parsedForm{contentType: uploadType, isWrapped: true}, true},
+		"URL-encoded in chunks": {parsedForm{contentType: formType, isWrapped: true}, true},
+		"no parts":              {parsedForm{contentType: uploadType, body: "--b--\r\n", endsLate: true}, true},
+	} {
+		if hash, reason := readParsedForm(t, c.form, c.isChunked, BodyHash); reason != admit.BadKey {
+			t.Errorf("%s: got %q and the reason %q, want the reason BadKey", name, hash, reason)
+		}
 	}
 }
