@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -34,6 +35,7 @@ func (a Idempotency[K, O, M]) RunUploads(t *testing.T) {
 	if !a.Buffered {
 		t.Run("Expect", a.testUploadIsNotRequested)
 		t.Run("slow client", a.testSlowUpload)
+		t.Run("a writer without deadlines", a.testUploadWithFixedDeadline)
 	}
 }
 
@@ -182,19 +184,7 @@ func (a Idempotency[K, O, M]) testSlowUpload(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				server := &http.Server{Handler: a.mountUploads(t, a.WithoutFingerprint()), WriteTimeout: c.writeTimeout}
-				listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-				go func() { _ = server.Serve(listener) }()
-				t.Cleanup(func() {
-					_ = server.Close()
-					time.Sleep(time.Second) // the server takes half of one to end a connection
-				})
-
-				conn, err := listener.dial()
-				if err != nil {
-					t.Fatal(err)
-				}
-				_ = conn.SetDeadline(time.Now().Add(time.Hour))
+				conn := dialInBubble(t, &http.Server{Handler: a.mountUploads(t, a.WithoutFingerprint()), WriteTimeout: c.writeTimeout})
 				_, _ = io.WriteString(conn, UploadHead("HTTP/1.1", length))
 				for i := range c.pieces {
 					time.Sleep(10 * time.Second)
@@ -211,4 +201,64 @@ func (a Idempotency[K, O, M]) testSlowUpload(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Behind a writer without Unwrap, such as that of gin's gzip, WriteTimeout cannot be renewed. An upload
+// that ends in time is read. Another gets its replay while the client is still sending.
+func (a Idempotency[K, O, M]) testUploadWithFixedDeadline(t *testing.T) {
+	const writeTimeout, piece, interval = 10 * time.Second, 4 << 10, 100 * time.Millisecond
+	for name, c := range map[string]struct {
+		length, first int           // of the body, and of what is sent of it at once
+		want          time.Duration // from the header to the replay
+	}{
+		"it ends early":          {20 * piece, 0, 2 * time.Second},
+		"it ends just in time":   {85 * piece, 0, 8500 * time.Millisecond},
+		"it would end too late":  {225 * piece, 0, writeTimeout / 2},
+		"little is left of it":   {110 * piece, 0, writeTimeout / 2}, // net/http would read that before it responds
+		"it slows down too much": {4000 * piece, 3890 * piece, 9 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				service := a.mountUploads(t, a.WithoutFingerprint())
+				conn := dialInBubble(t, &http.Server{WriteTimeout: writeTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+					service.ServeHTTP(struct{ http.ResponseWriter }{w}, r)
+				})})
+
+				var client sync.WaitGroup
+				defer client.Wait()
+				defer conn.Close()
+				client.Go(func() {
+					_, err := conn.Write(append([]byte(UploadHead("HTTP/1.1", c.length)), make([]byte, c.first)...))
+					for sent := c.first; sent < c.length && err == nil; sent += piece {
+						time.Sleep(interval)
+						_, err = conn.Write(make([]byte, piece))
+					}
+				})
+
+				began := time.Now()
+				WantReplay(t, conn)
+				if waited := time.Since(began); waited != c.want {
+					t.Errorf("the replay came after %v, want %v", waited, c.want)
+				}
+			})
+		})
+	}
+}
+
+// dialInBubble runs server in the test's synctest bubble, and returns a connection to it.
+func dialInBubble(t *testing.T, server *http.Server) net.Conn {
+	t.Helper()
+	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(func() {
+		_ = server.Close()
+		time.Sleep(time.Second) // the server takes half of one to end a connection
+	})
+
+	conn, err := listener.dial()
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = conn.SetDeadline(time.Now().Add(time.Hour))
+	return conn
 }

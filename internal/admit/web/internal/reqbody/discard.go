@@ -22,11 +22,37 @@ func Discard(w http.ResponseWriter, r *http.Request) {
 
 	body, done := limitReadRate(w, r, maxReadCredit)
 	defer done()
-	_, _ = io.Copy(io.Discard, body) // the response is worth sending anyway
 
 	// The server's WriteTimeout has run since the header arrived. The handler of an upload may extend
 	// it, but that handler does not run now.
 	if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && server.WriteTimeout > 0 {
-		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(server.WriteTimeout))
+		renew := func() error {
+			return http.NewResponseController(w).SetWriteDeadline(time.Now().Add(server.WriteTimeout))
+		}
+		if renew() != nil {
+			discardWithin(w, body, r.ContentLength, server.WriteTimeout)
+			return
+		}
+		defer func() { _ = renew() }()
 	}
+	_, _ = io.Copy(io.Discard, body) // the response is worth sending anyway
+}
+
+// discardWithin drops as much of body as leaves time to respond within a timeout that cannot be
+// renewed. It takes half of the timeout, and up to 90 % while the upload is on course to end in time.
+func discardWithin(w http.ResponseWriter, body io.Reader, length int64, timeout time.Duration) {
+	began, buffer := time.Now(), make([]byte, 8<<10)
+	for read, allowed := int64(0), timeout/2; time.Since(began) < allowed; {
+		n, err := body.Read(buffer)
+		if err != nil {
+			return
+		}
+
+		read += int64(n)
+		progress := min(float64(read)/float64(length), 0.9)
+		allowed = max(allowed, time.Duration(progress*float64(timeout)))
+	}
+
+	// net/http would otherwise read up to 256 KiB more before it sends the response.
+	w.Header().Set("Connection", "close")
 }
