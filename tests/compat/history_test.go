@@ -27,10 +27,13 @@ const (
 
 	// lockNamesRelease has the same formats as pglockRelease.
 	lockNamesRelease = "fecf0c8a53c82e587f0897b5e5ece0f605403f88"
+
+	// maxMemoryRelease has the same formats too.
+	maxMemoryRelease = "c3dd3d981b15da2ca74adca720ceaa0bc32fffc0"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
