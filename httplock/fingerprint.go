@@ -25,9 +25,13 @@ func WithFingerprint(key KeyFunc) Option {
 //
 // Over HTTP/1, a body of known length is read and discarded before a replay, unless the client waits
 // for "100 Continue". Only a limit outside the lock bounds its size, and a timeout there must allow
-// for the upload. Behind a writer without Unwrap, the discard stops early enough for the replay to
-// meet the server's WriteTimeout. A client that is still sending then, or is sending a chunked body,
-// or is rejected, may see a broken connection.
+// for the upload. A client that is still sending a chunked body, or that is rejected, may see a broken
+// connection.
+//
+// Behind a writer without Unwrap, such as that of gin's gzip, the server's WriteTimeout cannot be
+// renewed. The discard then stops after 50 to 90 % of what is left of it, even if an outer middleware
+// has extended the deadline. A slower upload gets its replay only if the client reads while it sends
+// and does not stall, so keep such writers off the routes of slow uploads.
 func WithoutFingerprint() Option {
 	return func(c *config) { c.Fingerprint, c.fingerprint = web.NoFingerprint, nil }
 }

@@ -2,6 +2,7 @@ package web
 
 import (
 	"net/http"
+	"time"
 
 	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
@@ -39,7 +40,7 @@ type bodyDiscarder interface {
 //
 // It is not part of WriteReplay, because after a slow body the adapter must first check that its
 // pooled context still serves this request.
-func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rejection *admit.Rejection) {
+func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rejection *admit.Rejection, waited time.Duration) {
 	if !reqbody.IsUnbuffered(r) || !response.CanReplay(r, rejection.Stored) {
 		return
 	}
@@ -47,6 +48,6 @@ func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rej
 	if discarder, ok := x.(bodyDiscarder); ok {
 		discarder.DiscardBody()
 	} else {
-		reqbody.Discard(w, r)
+		reqbody.Discard(w, r, waited)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 	"testing/iotest"
 	"testing/synctest"
@@ -36,6 +35,7 @@ func (a Idempotency[K, O, M]) RunUploads(t *testing.T) {
 		t.Run("Expect", a.testUploadIsNotRequested)
 		t.Run("slow client", a.testSlowUpload)
 		t.Run("a writer without deadlines", a.testUploadWithFixedDeadline)
+		t.Run("a writer without deadlines, after a wait", a.testUploadAfterWait)
 	}
 }
 
@@ -197,48 +197,6 @@ func (a Idempotency[K, O, M]) testSlowUpload(t *testing.T) {
 				WantReplay(t, conn)
 				if waited := time.Since(sent); waited != c.want {
 					t.Errorf("the replay came %v after the last piece, want %v", waited, c.want)
-				}
-			})
-		})
-	}
-}
-
-// Behind a writer without Unwrap, such as that of gin's gzip, WriteTimeout cannot be renewed. An upload
-// that ends in time is read. Another gets its replay while the client is still sending.
-func (a Idempotency[K, O, M]) testUploadWithFixedDeadline(t *testing.T) {
-	const writeTimeout, piece, interval = 10 * time.Second, 4 << 10, 100 * time.Millisecond
-	for name, c := range map[string]struct {
-		length, first int           // of the body, and of what is sent of it at once
-		want          time.Duration // from the header to the replay
-	}{
-		"it ends early":          {20 * piece, 0, 2 * time.Second},
-		"it ends just in time":   {85 * piece, 0, 8500 * time.Millisecond},
-		"it would end too late":  {225 * piece, 0, writeTimeout / 2},
-		"little is left of it":   {110 * piece, 0, writeTimeout / 2}, // net/http would read that before it responds
-		"it slows down too much": {4000 * piece, 3890 * piece, 9 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				service := a.mountUploads(t, a.WithoutFingerprint())
-				conn := dialInBubble(t, &http.Server{WriteTimeout: writeTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-					service.ServeHTTP(struct{ http.ResponseWriter }{w}, r)
-				})})
-
-				var client sync.WaitGroup
-				defer client.Wait()
-				defer conn.Close()
-				client.Go(func() {
-					_, err := conn.Write(append([]byte(UploadHead("HTTP/1.1", c.length)), make([]byte, c.first)...))
-					for sent := c.first; sent < c.length && err == nil; sent += piece {
-						time.Sleep(interval)
-						_, err = conn.Write(make([]byte, piece))
-					}
-				})
-
-				began := time.Now()
-				WantReplay(t, conn)
-				if waited := time.Since(began); waited != c.want {
-					t.Errorf("the replay came after %v, want %v", waited, c.want)
 				}
 			})
 		})

@@ -14,8 +14,8 @@ func IsUnbuffered(r *http.Request) bool {
 
 // Discard reads and drops an unbuffered body, at the minimum read rate. It leaves the body alone over
 // HTTP/2, which can end a request without closing its connection, and if the client waits for
-// "100 Continue" before it sends.
-func Discard(w http.ResponseWriter, r *http.Request) {
+// "100 Continue" before it sends. waited is how long the request has waited for its lock.
+func Discard(w http.ResponseWriter, r *http.Request, waited time.Duration) {
 	if r.ProtoMajor != 1 || r.Header.Get("Expect") != "" {
 		return
 	}
@@ -30,7 +30,7 @@ func Discard(w http.ResponseWriter, r *http.Request) {
 			return http.NewResponseController(w).SetWriteDeadline(time.Now().Add(server.WriteTimeout))
 		}
 		if renew() != nil {
-			discardWithin(w, body, r.ContentLength, server.WriteTimeout)
+			discardWithin(w, body, r.ContentLength, server.WriteTimeout-waited)
 			return
 		}
 		defer func() { _ = renew() }()
