@@ -4,14 +4,6 @@ import "github.com/latchkit/latchkit/core/internal/redlock"
 
 // This file keeps the names that programs written against earlier releases use.
 
-const (
-	// DefaultNodeTimeout is how long a [RedLock] waits for one node, unless [WithNodeTimeout] is given.
-	DefaultNodeTimeout = redlock.DefaultNodeTimeout
-
-	// DefaultMaxTTL is the longest TTL that a [RedLock] accepts, unless [WithMaxTTL] is given.
-	DefaultMaxTTL = redlock.DefaultMaxTTL
-)
-
 // WithDurableNodes has no effect. A [RedLock] cannot verify that a restarted node kept every write,
 // so it quarantines the node for the maximum TTL whatever its persistence settings are.
 //

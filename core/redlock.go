@@ -8,6 +8,14 @@ import (
 	"github.com/latchkit/latchkit/core/internal/redlock"
 )
 
+const (
+	// DefaultNodeTimeout is how long a [RedLock] waits for one node, unless [WithNodeTimeout] is given.
+	DefaultNodeTimeout = redlock.DefaultNodeTimeout
+
+	// DefaultMaxTTL is the longest TTL that a [RedLock] accepts, unless [WithMaxTTL] is given.
+	DefaultMaxTTL = redlock.DefaultMaxTTL
+)
+
 // RedLock returns a Backend on 3 to 15 independent Redis servers. A lock is held while a majority
 // of them hold it. Each client must lead to its own server or Sentinel set, of Redis 6 or newer or
 // Valkey, and all processes must use the same addresses. The clients are neither closed nor

@@ -114,6 +114,22 @@ func WithAllowDegraded(allow bool) Option {
 	return func(m *middleware) { m.RefuseDegraded = !allow }
 }
 
+// WithFailOpen runs the handler without the lock while the backend is down, so duplicates may run too.
+// It logs that at most every 10s. Only an outage counts, as the [Redis guide] and the
+// [PostgreSQL guide] define it: a request that meets a busy key, denied access, a wrong set-up or
+// closed locks is rejected as usual. The option has no effect together with WithAllowDegraded(false),
+// and a lease that is lost still ends the handler.
+//
+// While the backend hangs, each request first waits up to 2s for it. Package fallback avoids that
+// delay.
+//
+// A request fails open only after its whole [core.WithWait], and is rejected if its deadline or wait
+// ends before the outage is known. It has no lease, so [core.WithMaxHold] does not limit it.
+//
+// [Redis guide]: https://github.com/latchkit/latchkit/blob/main/docs/redis.md#what-counts-as-an-outage
+// [PostgreSQL guide]: https://github.com/latchkit/latchkit/blob/main/docs/postgres.md#failures
+func WithFailOpen() Option { return func(m *middleware) { m.EnableFailOpen() } }
+
 // WithErrorHandler lets fn respond to rejected requests; err is a [*httplock.Refusal]. The request
 // is already aborted and its status set, so fn may leave both as they are.
 //

@@ -58,6 +58,15 @@ func UUID(key KeyFunc) KeyFunc { return framework.Canonical(admit.UUID, key) }
 // Join combines keys into one that is unambiguous whatever they contain. See core.JoinKey.
 func Join(keys ...KeyFunc) KeyFunc { return rpc.Join(framework, keys) }
 
+// Optional lets a call run without a lock if the value of key is absent or empty. Your own function
+// says so by returning "" and no error. For an invalid or ambiguous value the client still receives
+// INVALID_ARGUMENT, and so it does if the first message of a stream has no key and a later one has.
+// The keys are those of key.
+//
+// A [Join] reads its optional parts first. If one is absent, the call passes and the other parts are
+// not called. In [WithFingerprint] an absent value selects the default fingerprint.
+func Optional(key KeyFunc) KeyFunc { return framework.Optional(key) }
+
 // PerMethod selects a key function by the full name of the method, such as "/shop.Orders/Pay".
 // Methods that are not in the map run without a lock.
 func PerMethod(keys map[string]KeyFunc) KeyFunc { return rpc.PerMethod(framework, keys) }

@@ -103,6 +103,17 @@ func Named(name string, key KeyFunc) KeyFunc { return web.Named(name, key) }
 // [github.com/latchkit/latchkit/core.JoinKey].
 func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
 
+// Optional lets a request pass without a lock if the value of key is absent or empty. Your own
+// function says so by returning "" and no error. An invalid or ambiguous value still gets 400, and so
+// does a value in the wrong place, such as in the body for [Query]. The keys are those of key.
+//
+// A [Join] reads its optional parts first. If one is absent, the request passes and the other parts
+// are not called. In [WithFingerprint] an absent value selects the default fingerprint.
+//
+// For a request that passes, the middleware does not turn sqllock.ErrMismatch or a lost lease into
+// 422 or 503.
+func Optional(key KeyFunc) KeyFunc { return web.Optional(key) }
+
 // onBody adapts a function that reads the body. Its request has only the headers Content-Type and
 // Content-Encoding, so read any other header as header does.
 func onBody(read web.Value[*http.Request]) web.Value[fiber.Ctx] {
