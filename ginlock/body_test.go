@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"io"
 	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -63,5 +65,27 @@ func TestBody_CacheIsCapped(t *testing.T) {
 	engine.POST("/o", ginlock.By(ginlock.JSON("id"), ginlock.WithLocker(locktest.New(t)), ginlock.WithMaxBody(5)), func(*gin.Context) {})
 	if w := adaptertest.Post(engine, "/o", `{"id":1}`); w.Code != http.StatusRequestEntityTooLarge {
 		t.Errorf("a cached body over the limit got %d, want 413", w.Code)
+	}
+}
+
+// From version 1.13 on, c.PostForm consumes the body of a QUERY. The key is the same in every version.
+func TestBodyHash_QueryAfterPostForm(t *testing.T) {
+	engine := gin.New()
+	engine.Use(func(c *gin.Context) { c.PostForm("csrf") })
+	lock := ginlock.By(ginlock.BodyHash(), ginlock.WithLocker(locktest.New(t)))
+	engine.Match([]string{http.MethodPost, "QUERY"}, "/pay", lock, func(c *gin.Context) {
+		lease, _ := ginlock.Lease(c)
+		c.String(http.StatusOK, lease.Key())
+	})
+	send := func(method string) *httptest.ResponseRecorder {
+		r := httptest.NewRequest(method, "/pay", strings.NewReader("csrf=x&order=42"))
+		r.Header.Set("Content-Type", binding.MIMEPOSTForm)
+		w := httptest.NewRecorder()
+		engine.ServeHTTP(w, r)
+		return w
+	}
+
+	if got, want := send("QUERY"), send(http.MethodPost).Body.String(); got.Code != http.StatusOK || got.Body.String() != want {
+		t.Errorf("the QUERY got %d %s, want 200 and the key of the POST, %s", got.Code, got.Body, want)
 	}
 }

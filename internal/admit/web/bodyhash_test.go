@@ -53,6 +53,28 @@ func TestBodyHash_FormParsedByOuterMiddleware(t *testing.T) {
 	}
 }
 
+// From version 1.13 on, gin parses the form of a QUERY like that of a POST. net/http leaves it unread,
+// and sets an empty PostForm.
+func TestBodyHash_FormOfQuery(t *testing.T) {
+	const body = "amount=5&csrf=x"
+	want, _ := BodyHash(bodyRequest(formType, body))
+
+	byGin := bodyRequest(formType, body)
+	byGin.PostFormValue("csrf")
+	byGin.Method = "QUERY"
+	if got, err := BodyHash(byGin); got != want || err != nil {
+		t.Errorf("parsed by gin: got %q, %v; want %q", got, err, want)
+	}
+
+	drained := bodyRequest(formType, body)
+	drained.Method = "QUERY"
+	drained.PostFormValue("csrf")
+	_, _ = io.Copy(io.Discard, drained.Body)
+	if got, err := defaultFingerprint(drained); reasonOf(err) != admit.Misuse {
+		t.Errorf("consumed without being parsed: got the fingerprint %q, %v; want the reason Misuse", got, err)
+	}
+}
+
 // readParsedForm sends a form to a server that parses it and then calls read. It returns the result,
 // or the reason of the error. With isChunked, the body ends with late only after the parser has
 // returned.

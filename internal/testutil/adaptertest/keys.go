@@ -176,6 +176,7 @@ const (
 	urlEncoded    = "application/x-www-form-urlencoded"
 	multipartType = "multipart/form-data; boundary=b"
 	orderURL      = "/o/1?order=42"
+	methodQuery   = "QUERY"
 )
 
 func contentTypeHeader(contentType string) http.Header {
@@ -188,6 +189,7 @@ func ordinaryRequests() []request {
 	requests := []request{
 		{name: "form and URL agree", key: form, target: orderURL, header: formType, body: "order=42"},
 		{name: "query and form agree", key: query, target: orderURL, header: formType, body: "order=42&Order=42"},
+		{name: "query and the form of a QUERY agree", key: query, method: methodQuery, target: orderURL, header: formType, body: "order=42&note=1"},
 		{name: "query and JSON agree", key: query, target: orderURL, header: jsonType, body: `{"order":4.2e1}`},
 		{name: "query and XML agree", key: query, target: orderURL, header: contentTypeHeader("text/xml"), body: `<r order="42"><order>42</order></r>`},
 		{name: "JSON and query agree", key: json, target: orderURL, header: jsonType, body: object},
@@ -251,8 +253,11 @@ func rejectedRequests() []request {
 		{name: "bare percent sign in the value", key: form, header: formType, body: "order=50%", detail: "percent-encoded"},
 		{name: "JSON for a form key", key: form, header: jsonType, body: `{"order":42}`, status: unsupported, detail: urlEncoded},
 		{name: "JSON as a form for a form key", key: form, header: formType, body: `{"order":42}`, detail: "the body is JSON"},
+		{name: "QUERY for a form key", key: form, method: methodQuery, header: formType, body: "order=42", detail: "POST, PUT or PATCH"},
 		{name: "form without a type", key: form, body: "order=42", status: unsupported, detail: urlEncoded},
 
+		{name: "the form of a QUERY differs", key: query, method: methodQuery, target: orderURL, header: formType, body: "order=43", detail: differs},
+		{name: "form inside the JSON of a QUERY differs", key: json, method: methodQuery, header: formType, body: `{"order":42,"x":"&order=43&"}`, detail: differs},
 		{name: "XML differs", key: query, target: orderURL, header: contentTypeHeader("application/xml"), body: "<r><Order>4<![CDATA[3]]></Order></r>", detail: differs},
 		{name: "JSON array differs", key: query, target: orderURL, header: jsonType, body: `{"order":[42,43]}`, detail: differs},
 		{name: "form inside JSON differs", key: json, header: formType, body: `{"order":42,"x":"&order=43&"}`, detail: differs},
@@ -323,6 +328,7 @@ func stalledBody(t *testing.T, h HTTP) {
 type request struct {
 	name   string
 	key    Key
+	method string // POST unless set
 	target string // "/o/42" unless set
 	header http.Header
 	body   string
@@ -331,12 +337,12 @@ type request struct {
 	detail string // what the rejection must mention
 }
 
-// check has send mount a route with q's key function and post q to it, and checks the result.
+// check has send mount a route with q's key function and send q to it, and checks the result.
 func (q request) check(t *testing.T, send func(route Route, target string) reply) {
 	locker := newKeyRecorder(t)
 	ran := false
 	got := send(Route{
-		Method: http.MethodPost, Path: "/o/:id", Key: q.key, Options: HTTPOptions{Options: Options{Locker: locker}},
+		Method: cmp.Or(q.method, http.MethodPost), Path: "/o/:id", Key: q.key, Options: HTTPOptions{Options: Options{Locker: locker}},
 		Handler: func(w http.ResponseWriter, _ *http.Request) error { ran = true; return respond(w, nil) },
 	}, cmp.Or(q.target, "/o/42"))
 	keys := locker.take()
@@ -366,7 +372,7 @@ func (h HTTP) table(t *testing.T, proto string, requests []request) {
 			q.check(t, func(route Route, target string) reply {
 				handler := h.mount(t, route)
 				current.Store(&handler)
-				return service.do(t.Context(), http.MethodPost, target, q.header, strings.NewReader(q.body))
+				return service.do(t.Context(), route.Method, target, q.header, strings.NewReader(q.body))
 			})
 		})
 	}
@@ -378,7 +384,7 @@ func (h HTTP) tableInMemory(t *testing.T, requests []request) {
 		t.Run(q.name, func(t *testing.T) {
 			h.skipIfListed(t, q.name)
 			q.check(t, func(route Route, target string) reply {
-				r := httptest.NewRequest(http.MethodPost, target, strings.NewReader(q.body))
+				r := httptest.NewRequest(route.Method, target, strings.NewReader(q.body))
 				if q.header != nil {
 					r.Header = q.header.Clone()
 				}

@@ -54,6 +54,7 @@ var ambiguousRequests = []rawRequest{
 	{"GET", "7", "order=42", "application/json", "", `{"order":"1"}`},
 	{"POST", "7", "order=42", "multipart/form-data; boundary=b", "", multipartOf("order=1")},
 	{"DELETE", "7", "order=42", "application/x-www-form-urlencoded", "", "order=1"},
+	{methodQuery, "7", "order=42", "application/x-www-form-urlencoded", "", "order=43"},
 	{"DELETE", "7", "", "application/x-www-form-urlencoded", "", "order=1"},
 	{"POST", "7", "order=1", "application/x-www-form-urlencoded", "", "order=42"},
 	{"POST", "7", "order=1", "application/x-www-form-urlencoded", "", "Order=42"},
@@ -117,7 +118,7 @@ func FuzzReading(f *testing.F, h HTTP) {
 	})
 }
 
-var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"}
+var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", methodQuery}
 
 // newReadingCheck returns a function that sends a request to every pair of a key function and a way of
 // reading, compares key and value, and returns the key functions that admitted the request.
