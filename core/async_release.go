@@ -22,16 +22,18 @@ const (
 )
 
 // WithAsyncRelease makes [Lease.Release] and [Lease.Complete] return nil without waiting for the
-// backend's reply, so that a lock costs its caller one round trip instead of two. What the reply
-// reveals, such as a lost key, goes to the log and the [Tracer]. [Locks.Close] waits for the reply.
+// backend's reply, so that a lock on a nearby server costs its caller one round trip instead of two.
+// What the reply reveals, such as a lost key, goes to the log and the [Tracer]. [Locks.Close] waits for
+// the reply.
+//
+// The reply is still awaited if taking the lock took over 5 ms, so the option saves nothing on a distant
+// server. It is also awaited under [Do], [Once] and [Lead], with [WithReplicas], for a result over
+// 64 KiB, and while 1,024 releases are in flight.
 //
 // The next caller in this process waits for the release, or gets the result at once. A caller in
 // another process may overtake the release, so with this option a caller that finds the key held
 // there tries once more, 10 ms after it arrived. Give the option to every process that takes the
 // keys. A plain lock then lets a duplicate run afterwards if the work takes less than 10 ms.
-//
-// The reply is still awaited under [Do], [Once] and [Lead], with [WithReplicas], for a result over
-// 64 KiB, if taking the lock took over 5 ms, and while 1,024 releases are in flight.
 //
 // The release reads the values of its context after it has returned, so pass the request's context
 // instead of a pooled one such as *gin.Context.

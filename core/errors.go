@@ -37,7 +37,7 @@ var (
 	// ErrInvalidOption means that an option is out of range or unsupported by the backend.
 	ErrInvalidOption = driver.ErrInvalidOption
 
-	// ErrClosed means that the engine or the Redis client was closed.
+	// ErrClosed means that the engine was closed, on any backend, or that its Redis client was.
 	ErrClosed = driver.ErrClosed
 
 	// ErrNoLocker means that no [Locker] was given and no default is set.
@@ -49,8 +49,8 @@ var (
 	// ErrTooManyWaiters means that 16,384 callers already wait for the key in this process.
 	ErrTooManyWaiters = errors.New("latchkit: too many waiters")
 
-	// ErrDenied means that the server rejected the credentials or their permissions (NOAUTH,
-	// WRONGPASS, NOPERM).
+	// ErrDenied means that the server rejected the credentials or their permissions: NOAUTH, WRONGPASS
+	// or NOPERM from Redis, and SQLSTATE 28000, 28P01 or 42501 from PostgreSQL.
 	ErrDenied = driver.ErrDenied
 
 	// ErrResultDropped means that the work is done and the key is completed, but without a usable

@@ -49,9 +49,9 @@ func RedLock(nodes []redis.UniversalClient, opts ...RedLockOption) Backend {
 // RedLockOption configures a [RedLock].
 type RedLockOption = redlock.Option
 
-// WithNodeTimeout sets how long a call waits for one node, from 1 ms to 10 s. A value that is set
-// is capped at 1 s. The default is 250 ms, and grows to at most 1.9 s for distant nodes. The
-// timeout never exceeds a quarter of the lock's TTL.
+// WithNodeTimeout sets how long a call waits for one node, from 1 ms to 10 s. Values above 1 s are
+// treated as 1 s. The default is 250 ms, and grows to at most 1.9 s for distant nodes. The timeout
+// never exceeds a quarter of the lock's TTL.
 //
 // A node that hangs costs little, because calls skip it once it lags behind. It counts as down only
 // if a fresh connection fails too, because the client's pool may be exhausted.
