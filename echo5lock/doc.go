@@ -32,8 +32,7 @@
 // context ends with the cause [core.ErrLost]. After a locked request, the outer one is
 // restored.
 //
-// Write through c.Response(). A body that is written to the result of echo.UnwrapResponse is not
-// stored for replay, and neither is a header that an inner middleware sets in a Before hook.
+// Write through c.Response(), or the response is not stored for replay.
 //
 // The lock is released when the handler returns or panics, not when the client disconnects. A client
 // cannot keep it by sending its body slowly; see package [httplock].

@@ -47,11 +47,10 @@
 // # The Timeout middleware
 //
 // Support for echo's Timeout is deprecated: it keeps working but gets no more fixes. Use
-// ContextTimeout instead. Timeout recycles the context while the handler is still running, so the lock
-// gives the handler a copy, and a late response is still stored. It cannot copy a context of your own
-// type, or protect a handler that responds at the moment of the timeout. Such a handler can touch
-// another user's request, and its retry can run again.
+// ContextTimeout instead, because a handler that outlives Timeout can touch another user's request.
+// The [echo guide] says when.
 //
 // [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
+// [echo guide]: https://github.com/latchkit/latchkit/blob/main/docs/echo.md#the-timeout-middleware-of-v4
 // [Middleware order]: https://github.com/latchkit/latchkit/blob/main/docs/middleware-order.md
 package echolock

@@ -22,10 +22,11 @@ import (
 // Install it once for all routes, after authentication. Authorization that belongs to a route then
 // runs after the replay, so a retry gets the stored response without it.
 //
-// Unlike [By], it also covers the engine's NoRoute handlers, such as a proxy. There a request without a
-// usable key, or with a body that is too large for the fingerprint, passes instead of being rejected.
+// Unlike [By], it also covers [requests without a route], such as those of a proxy under NoRoute.
 //
 // It panics if user is nil or keep is out of range.
+//
+// [requests without a route]: https://github.com/latchkit/latchkit/blob/main/docs/gin.md#requests-without-a-route
 func Idempotency(user KeyFunc, keep time.Duration, opts ...Option) gin.HandlerFunc {
 	opts = append(slices.Clip(opts), func(m *middleware) {
 		m.SetIdempotency(keep)

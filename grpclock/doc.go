@@ -48,11 +48,7 @@
 // with another key is rejected with INVALID_ARGUMENT.
 //
 // The lock is held until the handler returns, even if the client is idle. Set a limit with
-// core.WithMaxHold. A handler that is blocked in RecvMsg stays there after that limit, until the client
-// sends or leaves, or MaxConnectionAge and its grace period end the connection.
-//
-// A detached handler notices that its client has left only when it sends or receives. For a stream,
-// sqllock.SubmissionOf has the method in its key and no fingerprint.
+// core.WithMaxHold.
 //
 // # Calls between services
 //
@@ -64,10 +60,8 @@
 //
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.
-// The tokens are in the metadata "latchkit-owner", up to 256 per call. Each must arrive within
-// 5 minutes, and at most 5 s after its lease's deadline.
 //
-// The [RPC guide] has examples of replay, streams and owner tokens.
+// The [RPC guide] has examples of replay, streams and owner tokens, and lists the rare cases.
 //
 // [RPC guide]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md
 package grpclock

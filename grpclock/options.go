@@ -55,17 +55,19 @@ func WithCooldown(d time.Duration) Option { return newOption(rpc.WithCooldown(d)
 // and trailer metadata that the handler sets, except for cookies. Streams cannot be replayed, so for
 // them this option acts as [WithCooldown] with [WithDetached].
 //
-// A retry receives ALREADY_EXISTS instead if the response's type is not linked into the program.
+// In [rare cases] a retry receives ALREADY_EXISTS instead of the response.
+//
+// [rare cases]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md#rare-cases
 func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(keep)) }
 
 // WithDetached keeps the handler's context alive when the client disconnects or its timeout expires.
 // The context still ends with the lease, and at a deadline that the server has set. A call that is
 // waiting for the lock always ends with its client.
 //
-// A deadline that may be the client's is ignored. That includes one from an outer interceptor if the
-// client's timeout is shorter, because a context shows only its earliest deadline. It also includes one
-// from grpc.InTapHandle, a stats handler or HTTP middleware around Server.ServeHTTP, which grpc-go
-// merges with the client's. To limit every handler, use [core.WithMaxHold].
+// A deadline that may be the client's is ignored, and in [some cases] that includes one of the server.
+// To limit every handler, use [core.WithMaxHold].
+//
+// [some cases]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md#deadlines-that-a-detached-handler-ignores
 func WithDetached() Option { return newOption(rpc.WithDetached()) }
 
 // WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
@@ -132,7 +134,4 @@ func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Op
 // Anyone with the secret can act for any holder whose tokens they see. Share it only between
 // services that trust each other, and encrypt their connections. See "Calls between services" in the
 // package documentation.
-//
-// A lock that was shared with another service is not handed off to a waiter in the same process, so
-// that waiter needs a round trip.
 func WithOwnerSecret(secret []byte) Option { return newOption(framework.WithOwnerSecret(secret)) }

@@ -45,11 +45,7 @@
 // because Receive also returns false at the normal end of the stream.
 //
 // A later message may omit the key, but one with another key is rejected. The lock is held until the
-// handler returns, even if the client is idle. Set a limit with core.WithMaxHold. A handler that is
-// blocked in Receive stays there after that limit, until the client sends or leaves.
-//
-// A detached handler notices that its client has left only when it sends or receives. For a stream,
-// sqllock.SubmissionOf has the method in its key and no fingerprint.
+// handler returns, even if the client is idle. Set a limit with core.WithMaxHold.
 //
 // # Calls between services
 //
@@ -59,10 +55,9 @@
 //
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.
-// The tokens are in the header "latchkit-owner", up to 256 per call. Each must arrive within
-// 5 minutes, and at most 5 s after its lease's deadline.
 //
-// The [RPC guide] lists the statuses, and has examples of replay, streams and owner tokens.
+// The [RPC guide] lists the statuses and the rare cases, and has examples of replay, streams and owner
+// tokens.
 //
 // [RPC guide]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md
 package connectlock

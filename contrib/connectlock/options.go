@@ -57,9 +57,9 @@ func WithCooldown(d time.Duration) Option { return newOption(rpc.WithCooldown(d)
 //
 // Streams cannot be replayed, so for them this option acts as [WithCooldown] with [WithDetached].
 //
-// A retry receives ALREADY_EXISTS instead if the response's type is not linked into the program, or if
-// the handler overwrote a header of an outer interceptor. A replayed error has all its metadata in
-// Error.Meta.
+// In [rare cases] a retry receives ALREADY_EXISTS instead of the response.
+//
+// [rare cases]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md#rare-cases
 func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(keep)) }
 
 // WithDetached keeps the handler's context alive when the client disconnects or its timeout expires.
@@ -134,7 +134,4 @@ func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Op
 // Anyone with the secret can act for any holder whose tokens they see. Share it only between
 // services that trust each other, and encrypt their connections. See "Calls between services" in the
 // package documentation.
-//
-// A lock that was shared with another service is not handed off to a waiter in the same process, so
-// that waiter needs a round trip.
 func WithOwnerSecret(secret []byte) Option { return newOption(framework.WithOwnerSecret(secret)) }

@@ -44,21 +44,7 @@
 //
 // # Limits
 //
-// The [fiber guide] covers errors, timeouts, groups and streams. These limits are rarer:
-//
-//   - A lock on a group or the app does not lock routes that are replaced at run time.
-//   - Under such a lock, a request that matches no route passes through, unless a later middleware,
-//     such as a proxy, could still respond and the key is not a route's parameter.
-//   - With StreamRequestBody, set ReadTimeout, or a stalled upload keeps the key or delays its replay.
-//   - A rejection or replay closes the connection if the body is streamed and was not buffered.
-//   - The response to an error that [WithSuccess] accepts is not stored if the request has timed out.
-//   - Before fiber v3.7, the timeout's OnTimeout overwrites the handler's response. A late success is
-//     then not replayed, a late failure can count as completed, and a handler that returns during
-//     OnTimeout can count as failed. Return failures as errors, and let OnTimeout return an error only
-//     with the status 408, 429 or 5xx.
-//   - Return an error after c.Drop(). The drop alone is a failure only if the handler has not set a
-//     successful status or a body, and the lock cannot see it behind MaxConnsPerIP, app.Test or other
-//     connection wrappers.
+// The [fiber guide] covers errors, timeouts, groups and streams, and lists the rare cases.
 //
 // [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
 // [fiber guide]: https://github.com/latchkit/latchkit/blob/main/docs/fiber.md

@@ -54,9 +54,6 @@ func WithCooldown(d time.Duration) Option {
 // response may have been cut off: the handler failed or its context ended while it was writing, and
 // the body neither matches its Content-Length nor is one complete JSON document.
 //
-// A multipart retry between fiber and another framework gets 422, unless its fields are sorted or the
-// app has DisablePreParseMultipartForm.
-//
 // [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
 func WithReplay(keep time.Duration) Option {
 	admit.RequireReplay(keep)
