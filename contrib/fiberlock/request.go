@@ -108,14 +108,25 @@ func boundContentType(c fiber.Ctx) string {
 		return fiber.MIMEApplicationForm
 	}
 
-	switch bound := binder.FilterFlags(utils.ParseVendorSpecificContentType(lower)); bound {
-	case fiber.MIMEApplicationJSON, fiber.MIMEApplicationXML, fiber.MIMETextXML:
-		return bound
-	case fiber.MIMEApplicationMsgPack:
-		return "application/msgpack"
-	case fiber.MIMEApplicationCBOR:
-		return "application/x-protobuf" // like it, a format that web cannot look into
-	default:
-		return contentType
+	for _, spelling := range [...]string{lower, withLastSuffix(lower)} {
+		switch bound := binder.FilterFlags(utils.ParseVendorSpecificContentType(spelling)); bound {
+		case fiber.MIMEApplicationJSON, fiber.MIMEApplicationXML, fiber.MIMETextXML:
+			return bound
+		case fiber.MIMEApplicationMsgPack:
+			return "application/msgpack"
+		case fiber.MIMEApplicationCBOR:
+			return "application/x-protobuf" // like it, a format that web cannot look into
+		}
 	}
+	return contentType
+}
+
+// withLastSuffix turns "application/did+ld+json" into "application/did+json", because fiber binds a
+// type by its last suffix from version 3.8 on.
+func withLastSuffix(contentType string) string {
+	mediaType, _, _ := strings.Cut(contentType, ";")
+	if first, last := strings.Index(mediaType, "+"), strings.LastIndex(mediaType, "+"); first < last {
+		return mediaType[:first] + mediaType[last:]
+	}
+	return mediaType
 }

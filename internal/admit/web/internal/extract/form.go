@@ -21,6 +21,11 @@ const (
 	maxParts  = 1000
 )
 
+// methodQuery is the method whose URL-encoded body net/http ignores, and gin reads from version 1.13 on.
+const methodQuery = "QUERY"
+
+var errFormMethod = admit.Invalid("a URL-encoded form must be sent with POST, PUT or PATCH", nil)
+
 // formValues are the values of one field in a query or a form.
 type formValues struct {
 	exact   []string // what net/http returns for the name
@@ -66,7 +71,8 @@ func (f field) inForm(r *http.Request) (formValues, error) {
 func IsFormParsed(r *http.Request) bool {
 	switch formatOf(r) {
 	case formatURLEncoded:
-		return hasFormMethod(r) && r.PostForm != nil
+		// For a QUERY, net/http sets an empty PostForm and leaves the body unread.
+		return hasFormMethod(r) && r.PostForm != nil || r.Method == methodQuery && len(r.PostForm) > 0
 	case formatMultipart:
 		// MultipartReader sets MultipartForm to a placeholder and leaves PostForm alone.
 		return r.MultipartForm != nil && r.PostForm != nil
@@ -81,13 +87,15 @@ func hasFormMethod(r *http.Request) bool {
 }
 
 func (f field) scanFormBody(r *http.Request, body string) formValues {
-	if !hasFormMethod(r) {
-		return formValues{err: admit.Invalid("a URL-encoded form must be sent with POST, PUT or PATCH", nil)}
+	if !hasFormMethod(r) && r.Method != methodQuery {
+		return formValues{err: errFormMethod}
 	}
 
 	form := f.scanURLEncoded(body)
 	mediaType, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	switch {
+	case r.Method == methodQuery:
+		form.markUnreadable(errFormMethod)
 	case boundTypes[mediaType] != formatURLEncoded:
 		form.markUnreadable(unsupported("the Content-Type is malformed; it must be application/x-www-form-urlencoded"))
 	case exceedsFieldLimit(body):
