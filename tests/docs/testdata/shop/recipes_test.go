@@ -267,13 +267,43 @@ func TestRouteNotifications(t *testing.T) {
 		})
 
 		for i, want := range []string{"fail", "success", "success"} {
-			resp := send(onPod(t.Context(), i%2), r, "/notify", "notify_id=n1&sign="+strconv.Itoa(i))
+			resp := send(onPod(t.Context(), i%2), r, "/notify", "notify_id=n1&out_trade_no=42&sign="+strconv.Itoa(i))
 			wantEqual(t, "response", resp.Body.String(), want)
 		}
 		wantEqual(t, "no signature", send(t.Context(), r, "/notify", "notify_id=n1").Code, http.StatusForbidden)
 		wantEqual(t, "no body", send(t.Context(), r, "/notify", "").Code, http.StatusForbidden)
 		wantEqual(t, "no id", send(t.Context(), r, "/notify", "sign=1").Code, http.StatusBadRequest)
 		wantEqual(t, "runs", runs.Load(), 2)
+	})
+}
+
+// Two notifications of one trade never run at once, so the later one sees the state of the order.
+func TestRouteNotifications_OneTradeUnderTwoIDs(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		isPaid, payments := false, 0
+		work = func(context.Context) error {
+			if !isPaid {
+				time.Sleep(time.Second)
+				isPaid = true
+				payments++
+			}
+			return nil
+		}
+		r := gin.New()
+		routeNotifications(r, func(*gin.Context) {})
+		notify := func(pod int, id string) *httptest.ResponseRecorder {
+			return send(onPod(t.Context(), pod), r, "/notify", "out_trade_no=42&notify_id="+id)
+		}
+
+		first := make(chan string, 1)
+		go func() { first <- notify(0, "n1").Body.String() }()
+		synctest.Wait()
+		wantEqual(t, "the order is locked", isHeld(t, "order:42"), true)
+		wantEqual(t, "a new id during the first", notify(1, "n2").Code, http.StatusConflict)
+
+		wantEqual(t, "the first", <-first, "success")
+		wantEqual(t, "the new id, repeated", notify(1, "n2").Body.String(), "success")
+		wantEqual(t, "payments", payments, 1)
 	})
 }
 
