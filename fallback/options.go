@@ -75,8 +75,11 @@ func WithPolicy(p Policy) Option {
 }
 
 // WithBreaker configures the circuit breaker of each node. By default a breaker opens after three
-// failures in a row within 10 s, and probes the node every 2 s. Fields that are zero get
-// gobreaker's defaults instead. All failures within 100 ms count as one.
+// failures in a row within 10 s, and probes the node every 2 s. All failures within 100 ms count
+// as one.
+//
+// Fields that are zero get gobreaker's defaults, not these. With only OnStateChange set, a breaker
+// opens after six failures and probes every 60 s, so set ReadyToTrip and Timeout too.
 //
 // IsExcluded and then IsSuccessful see only the errors that are evidence of an outage, never nil.
 // An error that either one accepts goes to the caller. An excluded probe leaves the breaker open

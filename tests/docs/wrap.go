@@ -102,7 +102,7 @@ var (
 var pagePreludes = map[string]string{
 	"docs/gin.md":             "\nvar recovery, requestID, gzip, timeout, transaction gin.HandlerFunc\n",
 	"docs/echo.md":            "\nvar recovery, requestID, gzip, bodyLimit, contextTimeout, transaction echo.MiddlewareFunc\n",
-	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\n",
+	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\nvar confirm http.Handler\n",
 	"docs/jobs.md":            "\nvar tracer core.Tracer\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
 	"docs/testing.md": `

@@ -3,6 +3,10 @@ package shop
 import (
 	"net/http"
 	"testing"
+
+	"github.com/gin-gonic/gin"
+
+	"github.com/latchkit/latchkit/ginlock"
 )
 
 func TestKeys_Named(t *testing.T) {
@@ -14,6 +18,21 @@ func TestKeys_Named(t *testing.T) {
 		defer hold(t, "order:42")()
 		s.want("an order that a job holds", shopRequest{path: "/orders/42/pay"}, http.StatusConflict, 0)
 		s.want("another order", shopRequest{path: "/orders/43/pay", body: "card=1"}, http.StatusCreated, 1)
+	})
+}
+
+// The page warns of this key.
+func TestKeys_ParamInsideOwnFunction(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		s := newStorefront(t)
+		own := func(c *gin.Context) (string, error) { return ginlock.Param("id")(c) }
+		s.r.POST("/orders/:id/pay", ginlock.By(ginlock.Named("order", own)), s.handle)
+		pay := shopRequest{path: "/orders/42/pay"}
+
+		defer hold(t, "order:42")()
+		s.want("while order:42 is held", pay, http.StatusCreated, 1)
+		defer hold(t, `order:id\:42`)()
+		s.want("while the other key is held", pay, http.StatusConflict, 0)
 	})
 }
 
