@@ -3,6 +3,7 @@ package otellock_test
 import (
 	"context"
 	"errors"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -49,7 +50,14 @@ func TestCause_RedisTooFewReplicas(t *testing.T) {
 }
 
 func TestCause_RedisBusyConnections(t *testing.T) {
-	rdb := redistest.Start(t).NewClient(func(o *redis.Options) { o.PoolSize, o.PoolTimeout = 1, time.Millisecond })
+	rdb := redistest.Start(t).NewClient(func(o *redis.Options) {
+		o.PoolSize, o.PoolTimeout = 1, time.Millisecond
+
+		// Newer versions of go-redis have a second pool for pipelines, which a negative size turns off.
+		if size := reflect.ValueOf(o).Elem().FieldByName("PipelinePoolSize"); size.IsValid() {
+			size.SetInt(-1)
+		}
+	})
 	l := newFixture(t)
 	locks := l.locks(core.Redis(rdb))
 
