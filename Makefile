@@ -17,6 +17,13 @@ SIM ?= 1m
 export LATCHKIT_REQUIRE_REDIS ?= 1
 export LATCHKIT_DATABASES ?= postgres
 
+COMMA := ,
+SPACE := $() $()
+
+# go test passes if -run selects nothing, so targets name their tests through this script instead.
+# With -run . after the names it runs all tests, and checks that the named ones were among them.
+RUN_TESTS := internal/tools/go-test.sh
+
 # The published modules other than the root.
 NESTED := $(patsubst %/go.mod,%,$(wildcard echo5lock/go.mod contrib/*/go.mod))
 
@@ -85,10 +92,14 @@ test-mariadb: ## Test sqllock on MariaDB, which it installs
 .PHONY: test-extras
 test-extras: servers ## Run the tests that need Prometheus' promtool or libfaketime, which it installs
 	internal/tools/install-extras.sh promtool faketime
-	LATCHKIT_REQUIRE_PROMTOOL=1 go test -vet=off -count=1 ./tests/otellock
-	LATCHKIT_REQUIRE_PROMTOOL=1 go test -vet=off -count=1 ./tests/docs -run '^TestProduction_AlertFires'
-	LATCHKIT_REQUIRE_FAKETIME=1 go test -vet=off -count=1 ./internal/testutil/redistest ./core/internal/redisstore
-	LATCHKIT_REQUIRE_FAKETIME=1 go test -vet=off -count=1 ./tests/chaos -run '^TestChaos$$/^(redis|redlock)$$/^(forget|clock-ahead)$$'
+	LATCHKIT_REQUIRE_PROMTOOL=1 $(RUN_TESTS) TestRules_Promtool -run . -vet=off -count=1 ./tests/otellock
+	LATCHKIT_REQUIRE_PROMTOOL=1 $(RUN_TESTS) 'TestProduction_AlertFires.*' -vet=off -count=1 ./tests/docs
+ifeq ($(shell uname -s),Linux)
+	LATCHKIT_REQUIRE_FAKETIME=1 $(RUN_TESTS) TestFence_AlwaysGrows -run . -vet=off -count=1 ./internal/testutil/redistest ./core/internal/redisstore
+	LATCHKIT_REQUIRE_FAKETIME=1 $(RUN_TESTS) '$(addprefix TestChaos/,redis/clock-ahead redlock/clock-ahead redlock/forget)' -vet=off -count=1 ./tests/chaos
+else
+	@echo 'SKIPPED: the tests with libfaketime need Linux' >&2
+endif
 
 # go test hides the output of a package that passes, including its reasons for skipping.
 .PHONY: test-repo
@@ -117,7 +128,7 @@ PKG_PATTERN := $(if $(filter adapters,$(value PKG)),$(ADAPTER_PATTERN),$(value P
 quick: servers ## Run the library's tests without the race detector and the heavy ones; PKG=regexp or PKG=adapters selects packages, and RUN=regexp tests
 	@packages=$(if $(PKG),$$(go list -e work | grep -E -e '$(PKG_PATTERN)'),$(LIBRARY_PACKAGES)) || \
 		{ echo 'make quick: no import path matches PKG' >&2; exit 1; }; \
-		go test -count=1 $(if $(value RUN),-run '$(value RUN)',-short) $$packages
+		$(RUN_TESTS) '' -count=1 $(if $(value RUN),-run '$(value RUN)',-short) $$packages
 
 .PHONY: ci
 ci: ## Run what CI runs: test, and then the other checks that .ci/run lists
@@ -125,7 +136,7 @@ ci: ## Run what CI runs: test, and then the other checks that .ci/run lists
 
 .PHONY: conformance
 conformance: servers ## Run the suite of core/locktest on every backend and topology
-	go test -count=1 -vet=off ./core/locktest -run '^TestRun$$' -parallel 9 -locktest.all
+	$(RUN_TESTS) TestRun -count=1 -vet=off ./core/locktest -parallel 9 -locktest.all
 
 # The pinned golangci-lint cannot read the standard library of a newer Go.
 .PHONY: lint
@@ -139,7 +150,7 @@ endif
 .PHONY: vet
 vet: ## Run go vet on all modules, and check the formatting
 	go vet work
-	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "run gofmt on: $$unformatted" >&2; exit 1; }
+	@unformatted=$$(gofmt -l .) || exit; test -z "$$unformatted" || { echo "run gofmt on: $$unformatted" >&2; exit 1; }
 
 # Outside the workspace a module gets the oldest versions that its go.mod allows. In that
 # go-redis, WithTimeout races with the set-up of a connection. The tests of the Redis backends create
@@ -150,7 +161,8 @@ oldest: oldest-store oldest-adapters $(NESTED:%=oldest-%) ## Test the published 
 oldest-build: servers
 	GOWORK=off go build ./...
 oldest-store: oldest-build
-	GOWORK=off go test -vet=off ./core/internal/redisconn ./core/internal/redisstore -run '^Test(Conformance_(Server|Cluster)$$|Network_LostReplies|Hooks_|WriteCount_|Client_|Check_)'
+	GOWORK=off $(RUN_TESTS) 'TestConformance_Server TestConformance_Cluster TestNetwork_LostReplies TestHooks_.* TestWriteCount_.* TestClient_.* TestCheck_.*' \
+		-vet=off ./core/internal/redisconn ./core/internal/redisstore
 oldest-adapters: oldest-build
 	GOWORK=off nice go test -p 4 -vet=off ./echolock ./ginlock ./grpclock ./internal/admit/rpc ./otellock
 $(NESTED:%=oldest-%): oldest-%: oldest-build
@@ -160,20 +172,33 @@ $(NESTED:%=oldest-%): oldest-%: oldest-build
 oldest-redis: servers ## Run all tests of the Redis backends with the oldest go-redis
 	GOWORK=off go test -vet=off -parallel 8 $(TRANSPORT_PACKAGE)
 	GOWORK=off go test -vet=off -parallel 8 $(BACKEND_PACKAGES)
-	GOWORK=off GORACE= go test -vet=off ./core/internal/redisconn -run '^TestClient_FirstConcurrentCallsOnCluster$$'
+	GOWORK=off GORACE= $(RUN_TESTS) TestClient_FirstConcurrentCallsOnCluster -vet=off ./core/internal/redisconn
 
 # These versions need Go 1.26, so they have mod files of their own instead of being in the workspace.
 NEWEST_GO_REDIS := -tags=nomsgpack,goredis_newest -modfile internal/tools/go-redis-newest.mod
 .PHONY: newest
 newest: servers ## Test with the newest versions of dependencies that need a newer Go
 ifeq ($(filter go1.25%,$(shell go env GOVERSION)),)
-	GOWORK=off go test -vet=off -parallel 8 $(NEWEST_GO_REDIS) $(TRANSPORT_PACKAGE)
+	GOWORK=off $(RUN_TESTS) TestCheck_RefusesMultiDBClient -run . -vet=off -parallel 8 $(NEWEST_GO_REDIS) $(TRANSPORT_PACKAGE)
 	GOWORK=off go test -vet=off -parallel 8 $(NEWEST_GO_REDIS) $(BACKEND_PACKAGES)
 	cd contrib/connectlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/connect-newest.mod .
 	cd contrib/fiberlock && GOWORK=off go test -vet=off -modfile ../../internal/tools/fiber-newest.mod .
 else
 	@echo 'SKIPPED: make newest needs Go 1.26' >&2
 endif
+
+# The result depends on the day, so a weekly workflow runs this instead of .ci/run. It builds with the
+# compiler's default flags, as a service does.
+LATEST_PACKAGES := $(ADAPTER_PACKAGES) $(NESTED:%=./%/...) $(BACKEND_PACKAGES) ./core ./core/locktest \
+	./cmd/lockctl ./otellock ./examples/... ./tests/otellock ./tests/rpc ./tests/sqllock ./tests/stacks
+LATEST_TEST := go test -vet=off -count=1 -tags=nomsgpack$(if $(findstring go-redis,$(SKIP)),,$(COMMA)goredis_newest)
+.PHONY: latest latest-transport latest-others
+latest: servers ## Test a temporary copy with the frameworks, go-redis, OpenTelemetry and gobreaker at @latest; SKIP='module ...' leaves some out
+	SKIP='$(SKIP)' internal/tools/with-latest.sh $(MAKE) -k latest-transport latest-others
+latest-transport:
+	$(LATEST_TEST) $(TRANSPORT_PACKAGE)
+latest-others:
+	$(LATEST_TEST) -p 4 $(LATEST_PACKAGES)
 
 .PHONY: test-servers
 test-servers: servers ## Test on other versions of Redis and Valkey, the newest go-redis on Redis 8, and test-postgres
@@ -194,17 +219,18 @@ test-postgres: ## Test pglock and sqllock behind PgBouncer, and on the newest Po
 # -p 1: the tests check how soon a service recovers, so nothing runs beside them.
 .PHONY: test-outages
 test-outages: servers ## Test long outages, every failover of pglock and every state of its table; takes 10 to 15 minutes
-	go test -p 1 -count=1 -timeout 1h ./tests/outage ./tests/pglock -run '^Test(Recovery|WithMaxMemory|Failover|Statements_ReadOnlyTheirRows)$$' -v -outages.all
+	$(RUN_TESTS) 'TestRecovery TestWithMaxMemory TestFailover TestStatements_ReadOnlyTheirRows' \
+		-p 1 -count=1 -timeout 1h ./tests/outage ./tests/pglock -v -outages.all
 
 .PHONY: test-clients
 test-clients: servers ## Test every combination of go-redis client type and options; takes about 3 minutes
-	go test ./core/internal/redisconn -run '^TestClientMatrix$$' -count=1 -timeout 15m -matrix.full
+	$(RUN_TESTS) TestClientMatrix ./core/internal/redisconn -count=1 -timeout 15m -matrix.full
 
 .PHONY: test-ui
 test-ui: servers ## Test the debug page in Chromium, which it installs; screenshots go to httplock/_artifacts
 	internal/tools/install-chromium.sh
 	mkdir -p httplock/_artifacts
-	LATCHKIT_UI=$(CURDIR)/httplock/_artifacts go test -count=1 -run InABrowser ./httplock
+	LATCHKIT_UI=$(CURDIR)/httplock/_artifacts $(RUN_TESTS) 'Test.*InABrowser' -count=1 ./httplock
 
 .PHONY: pictures
 pictures: test-ui ## Update the screenshots in docs/images
@@ -216,31 +242,35 @@ fuzz: servers ## Run each fuzz target for FUZZTIME (30s)
 
 .PHONY: bench
 bench: servers ## Measure scaling, compare with other libraries, and update the figures; ONLY=a,b selects scenarios
+	@go test ./core -list '^BenchmarkScale' | grep -q '^Benchmark' || { echo 'make bench: core has no BenchmarkScale' >&2; exit 1; }
 	go test ./core -run '^$$' -bench '^BenchmarkScale' -benchtime 1x
 	cd bench && go build -o results/bench . && results/bench -only "$(ONLY)" -rounds $(ROUNDS)
 
-.PHONY: model
-model: ## Explore the models of RedLock; takes minutes and several GB
-	go test ./tests/model -count=1 -v -timeout 1h -long
+.PHONY: model model-small
+MODEL_TESTS := 'TestRedLock_InvariantsHold/.* TestRedLock_EachRuleIsNeeded/.*'
+model: ## Explore all models of RedLock; takes minutes and several GB
+	$(RUN_TESTS) $(MODEL_TESTS) ./tests/model -count=1 -v -timeout 1h -long
+model-small: ## Explore the models of RedLock that have three nodes and two attempts
+	$(RUN_TESTS) $(MODEL_TESTS) ./tests/model -count=1
 
 .PHONY: chaos
 chaos: servers ## Inject random faults into real servers for CHAOS (30m); SEED repeats a run
 	internal/tools/install-extras.sh faketime
-	LATCHKIT_REQUIRE_FAKETIME=1 go test ./tests/chaos -run '^TestChaos$$' -timeout 0 -v -chaos.duration $(CHAOS) -chaos.seed $(or $(SEED),0) -chaos.table $(CURDIR)/chaos.md
+	LATCHKIT_REQUIRE_FAKETIME=1 $(RUN_TESTS) TestChaos ./tests/chaos -timeout 0 -v -chaos.duration $(CHAOS) -chaos.seed $(or $(SEED),0) -chaos.table $(CURDIR)/chaos.md
 	cat chaos.md
 
 .PHONY: soak
 soak: servers ## Hold 100,000 leases under load for SOAK (5m)
-	go test ./tests/load -timeout 0 -v -load.duration $(SOAK)
+	$(RUN_TESTS) TestManyLocks ./tests/load -timeout 0 -v -load.duration $(SOAK)
 
 .PHONY: storm
 storm: servers ## Submit payments through sqllock under faults for STORM (40s)
-	go test ./tests/sqllock -run '^TestStorm$$' -count=1 -timeout 0 -v -storm.duration $(STORM)
+	$(RUN_TESTS) TestStorm ./tests/sqllock -count=1 -timeout 0 -v -storm.duration $(STORM)
 
 .PHONY: sim
 sim: ## Run the engine under faults in simulated time for SIM (1m); SEED repeats one run
-	go test ./core/internal/sim -run '^TestSimulation$$' -count=1 -timeout 0 -v -sim.from 0 -sim.for $(SIM) -sim.seed "$(SEED)"
+	$(RUN_TESTS) TestSimulation ./core/internal/sim -count=1 -timeout 0 -v -sim.from 0 -sim.for $(SIM) -sim.seed "$(SEED)"
 
 .PHONY: mutants
 mutants: ## Check that the simulation finds deliberate bugs; ONLY=words selects by name
-	go test ./core/internal/sim -run '^TestMutantsAreFound$$/$(ONLY)' -count=1 -timeout 0 -v -sim.mutants
+	$(RUN_TESTS) 'TestMutantsAreFound/.*$(if $(ONLY),($(subst $(SPACE),_,$(ONLY))).*)' ./core/internal/sim -count=1 -timeout 0 -v -sim.mutants
