@@ -33,4 +33,4 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version: "1.26"
-      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./... ./echo5lock/... $(printf './%s... ' contrib/*/)
+      - run: printf './%s...\n' '' echo5lock/ contrib/*/ | xargs go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
