@@ -42,7 +42,10 @@ const (
 // Payments in flight finish, their responses are stored, their locks are free and their spans are sent.
 func TestProduction_Shutdown(t *testing.T) {
 	t.Parallel()
-	for _, variant := range []string{"postgres", "redis"} {
+	// The start-up check has the name of its engine.
+	for variant, checkName := range map[string]string{
+		"postgres": "unnamed", "redis": "unnamed", "postgresfallback": "jobs", "redisfallback": "jobs",
+	} {
 		t.Run(variant, func(t *testing.T) {
 			t.Parallel()
 			d := newDeployment(t, variant)
@@ -51,7 +54,8 @@ func TestProduction_Shutdown(t *testing.T) {
 				t.Errorf("the payments in flight got %d and %v, want 201 and OK", httpStatus, grpcCode)
 			}
 			d.wantStoredAndReleased()
-			want := []string{"idempotency", "jobs", "order", "order", "unnamed"} // the last is the start-up check
+			want := []string{"idempotency", "jobs", "order", "order", checkName}
+			slices.Sort(want)
 			if got := d.releaseSpans(); !slices.Equal(got, want) {
 				t.Errorf("the collector has the releases %q, want %q", got, want)
 			}
@@ -151,6 +155,7 @@ func TestProduction_StartUpCheck(t *testing.T) {
 	for _, c := range []struct{ variant, setting, cause string }{
 		{"postgres", "DATABASE_URL=" + strings.Replace(d.url, "//postgres@", "//shop@", 1), "permission denied"},
 		{"redis", "DOC_REDIS=127.0.0.1" + freePort(t), "connection refused"},
+		{"redisfallback", "DOC_REDIS=127.0.0.1" + freePort(t), "connection refused"},
 	} {
 		program := buildProduction(t)
 		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
@@ -161,6 +166,47 @@ func TestProduction_StartUpCheck(t *testing.T) {
 		if err == nil || !regexp.MustCompile("check the locks at start-up: .*"+c.cause).Match(out) {
 			t.Errorf("%s: the service ended with %v and printed %q, want a failed check with %q", c.variant, err, out, c.cause)
 		}
+	}
+}
+
+// During an outage payments go on and jobs do not, and the shutdown stores the responses once Redis is back.
+func TestProduction_FallbackThroughAnOutage(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, "redisfallback")
+	close(d.finish)
+	leader, err := d.locks.Acquire(t.Context(), jobsKey) // another instance
+	must(t, err)
+	service := d.start()
+	d.redis.Kill()
+
+	for _, isRetry := range []bool{false, true} {
+		d.started.Delete(httpOrder)
+		status := postPayment(t, d.httpAddr, "42", "k1")
+		if _, ran := d.started.Load(httpOrder); status != http.StatusCreated || ran == isRetry {
+			t.Fatalf("a payment in the outage (a retry: %v) got %d, and the handler ran: %v; want 201, and one run in all", isRetry, status, ran)
+		}
+	}
+
+	isLeading := func() bool { _, ok := d.started.Load(jobsKey); return ok }
+	testwait.Until(t, "the standby to notice the outage", func() bool {
+		return isLeading() || strings.Contains(service.out.String(), "work is waiting")
+	})
+	service.terminate(t)
+	d.awaitStoppedListening()
+	if isLeading() {
+		t.Error("the standby has run the jobs during the outage")
+	}
+
+	d.redis.Restart()
+	service.wait(t)
+	_ = leader.Release(t.Context()) // Redis has lost it
+	var info core.Info
+	testwait.Until(t, "the test's engine to reach Redis", func() bool {
+		info, err = d.locks.Inspect(t.Context(), httpSubmitted)
+		return err == nil
+	})
+	if out := service.out.String(); !info.Completed || strings.Contains(out, "stop the engine") {
+		t.Errorf("the payment is %+v after the shutdown, want it stored without an error. The service printed:\n%s", info, out)
 	}
 }
 
@@ -178,7 +224,8 @@ func productionBlock(t *testing.T, text string) block {
 	return b
 }
 
-// buildProduction builds the page's program for each backend, and in two wrong orders.
+// buildProduction builds the page's program for each backend, with and without a fallback, and in two
+// wrong orders.
 func buildProduction(t *testing.T) string {
 	t.Helper()
 	service, _, err := splice("service.go", readText(t, "tests/docs/testdata/production/service.go"))
@@ -192,8 +239,13 @@ func buildProduction(t *testing.T) string {
 		return found.ReplaceAllString(text, replacement)
 	}
 	onPostgres := productionBlock(t, "func main()").text
-	onRedis := replace(onPostgres, `(// The backend\.\n)(.+\n){4}`, "${1}"+productionBlock(t, "core.Redis(").text)
-	onRedis = replace(onRedis, module+"/pglock", "github.com/redis/go-redis/v9")
+	redisBackend, engines, _ := strings.Cut(productionBlock(t, "core.Redis(").text, "\n\n")
+	withRedis := func(main string) string {
+		main = replace(main, `// The backend\.\n(.+\n)+`, redisBackend+"\n")
+		return replace(main, module+"/pglock", "github.com/redis/go-redis/v9")
+	}
+	withFallback := replace(onPostgres, `(?s)// The engine\..*core\.SetDefault\([^\n]*\n`, engines)
+	withFallback = replace(withFallback, `import \(`, `import ("errors"; "`+module+`/fallback"`)
 	stopFirst := func(step string) string {
 		return replace(onPostgres, `(?s)(\t// 1\. .*)(\tstop\("`+step+`"[^\n]*\n)`, "$2$1")
 	}
@@ -202,7 +254,9 @@ func buildProduction(t *testing.T) string {
 		`":9464"`, "docMetrics", `:9465"`, `"+docDebugPort`, "15*time.Second", "grace(15*time.Second)")
 	variants := map[string]map[string]string{}
 	for name, main := range map[string]string{
-		"postgres": onPostgres, "redis": onRedis, "enginefirst": stopFirst("the engine"), "tracerfirst": stopFirst("the tracer"),
+		"postgres": onPostgres, "postgresfallback": withFallback,
+		"redis": withRedis(onPostgres), "redisfallback": withRedis(withFallback),
+		"enginefirst": stopFirst("the engine"), "tracerfirst": stopFirst("the tracer"),
 	} {
 		variants[name] = map[string]string{"main.go": toTest.Replace(main), "service.go": service}
 	}
@@ -251,7 +305,7 @@ func newDeployment(t *testing.T, variant string) *deployment {
 	must(t, err)
 	t.Cleanup(func() { _ = d.conn.Close() })
 
-	if variant == "redis" {
+	if strings.HasPrefix(variant, "redis") {
 		d.redis = redistest.Start(t)
 		addr := d.redis.Addr()
 		d.env, d.locks = append(d.env, "DOC_REDIS="+addr), newShopLocks(t, addr)
@@ -308,6 +362,14 @@ func (d *deployment) shutDownDuringPayments() (int, codes.Code) {
 	service := d.start()
 	results := d.beginPayments()
 	service.terminate(d.t)
+	d.awaitStoppedListening()
+
+	close(d.finish)
+	service.wait(d.t)
+	return results()
+}
+
+func (d *deployment) awaitStoppedListening() {
 	for _, addr := range []string{d.httpAddr, d.grpcAddr} {
 		testwait.Until(d.t, addr+" to refuse connections", func() bool {
 			conn, err := net.Dial("tcp", addr)
@@ -317,10 +379,6 @@ func (d *deployment) shutDownDuringPayments() (int, codes.Code) {
 			return err != nil
 		})
 	}
-
-	close(d.finish)
-	service.wait(d.t)
-	return results()
 }
 
 func (d *deployment) wantStoredAndReleased() {

@@ -21,6 +21,8 @@ var imports = map[string]string{
 	"attribute": "go.opentelemetry.io/otel/attribute", "propagation": "go.opentelemetry.io/otel/propagation", "resource": "go.opentelemetry.io/otel/sdk/resource",
 	"otelgin": instrumentation + "github.com/gin-gonic/gin/otelgin", "otelecho": instrumentation + "github.com/labstack/echo/otelecho",
 	"otelgrpc":  instrumentation + "google.golang.org/grpc/otelgrpc",
+	"otelhttp":  instrumentation + "net/http/otelhttp",
+	"echootel":  "github.com/labstack/echo-otel/v5",
 	"status":    "google.golang.org/grpc/status",
 	"sdkmetric": "go.opentelemetry.io/otel/sdk/metric", "otelprom": "go.opentelemetry.io/otel/exporters/prometheus",
 	"otlptracegrpc": "go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc",
@@ -38,11 +40,14 @@ var imports = map[string]string{
 	"cron": "github.com/robfig/cron/v3", "miniredis": "github.com/alicebob/miniredis/v2",
 }
 
-// importsOf returns imports, with the package rand that text needs.
+// importsOf returns imports, with the versions of rand and echo that text needs.
 func importsOf(text string) map[string]string {
 	paths := maps.Clone(imports)
 	if strings.Contains(text, "rand.Perm(") {
 		paths["rand"] = "math/rand/v2"
+	}
+	if usesPackage(text, "echootel") {
+		paths["echo"] = imports["echo5"]
 	}
 	return paths
 }
@@ -84,6 +89,8 @@ var frameworks = []struct{ name, code string }{
 	{"pathvar", "var config rest.RestConf\nvar pay http.HandlerFunc\n"},
 	{"otelgin", "var r *gin.Engine\n"},
 	{"otelecho", "var e *echo.Echo\n"},
+	{"echootel", "var e *echo.Echo\n"},
+	{"otelhttp", "var mux *http.ServeMux\n"},
 	{"grpclock", `
 var (
 	order      grpclock.KeyFunc
@@ -94,7 +101,7 @@ var (
 	userID     func(context.Context) string
 )
 `},
-	{"otelgrpc", "var ordersAddress string\nvar tls credentials.TransportCredentials\n"},
+	{"otelgrpc", "var ordersAddress string\nvar tls credentials.TransportCredentials\nvar auth, lock grpc.UnaryServerInterceptor\n"},
 	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar user httplock.KeyFunc\nvar admin, auth middleware\ntype middleware = func(http.Handler) http.Handler\n"},
 }
 
@@ -103,7 +110,7 @@ var pagePreludes = map[string]string{
 	"docs/gin.md":             "\nvar recovery, requestID, gzip, timeout, transaction gin.HandlerFunc\n",
 	"docs/echo.md":            "\nvar recovery, requestID, gzip, bodyLimit, contextTimeout, transaction echo.MiddlewareFunc\n",
 	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\nvar confirm http.Handler\n",
-	"docs/jobs.md":            "\nvar tracer core.Tracer\n",
+	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
 	"docs/testing.md": `
 var (

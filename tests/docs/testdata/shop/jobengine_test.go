@@ -1,6 +1,7 @@
 package shop
 
 import (
+	"context"
 	"os"
 	"regexp"
 	"testing"
@@ -14,17 +15,24 @@ import (
 )
 
 // The locks of the second engine have a name that the alert filter of the observability guide excludes.
+// closeLocks closes both engines.
 func TestJobs_SecondEngine(t *testing.T) {
 	reader, backend := sdkmetric.NewManualReader(), core.Redis(redistest.Start(t).Client())
 	tracer := otellock.New(otellock.WithMetricsByName(), otellock.WithMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader))))
-	//docs:block docs/jobs.md jobLocks, err :=
-	wantError(t, err, nil)
 	countWork(0)
-	wantError(t, core.Lead(t.Context(), jobLocks, "scheduler", work), nil)
-	wantError(t, jobLocks.Close(t.Context()), nil)
-
 	var collected metricdata.ResourceMetrics
-	wantError(t, reader.Collect(t.Context(), &collected), nil)
+	run := func(ctx context.Context) error {
+		//docs:part docs/production.md withFallback :=
+		wantError(t, core.Lead(ctx, jobLocks, "scheduler", work), nil)
+		wantError(t, reader.Collect(ctx, &collected), nil)
+
+		wantError(t, closeLocks(ctx), nil)
+		wantError(t, core.Do(ctx, locks, "order:42", work), core.ErrClosed)
+		wantError(t, core.Do(ctx, jobLocks, "report", work), core.ErrClosed)
+		return nil
+	}
+	wantError(t, run(t.Context()), nil)
+
 	var name string
 	for _, m := range collected.ScopeMetrics[0].Metrics {
 		if m.Name == "latchkit.acquire.duration" {

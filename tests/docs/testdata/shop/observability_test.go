@@ -32,6 +32,7 @@ import (
 	"github.com/latchkit/latchkit/examples/tracing/otlptest"
 	"github.com/latchkit/latchkit/ginlock"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/httplock"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
@@ -51,7 +52,7 @@ func runTraced(ctx context.Context, rdb *redis.Client, serve func(*core.Locks)) 
 	defer provider.Shutdown(ctx)
 
 	backend := core.Redis(rdb)
-	//docs:part docs/production.md tracer := otellock.New(
+	//docs:part docs/production.md locks, err := core.New(backend
 	serve(locks)
 	return locks.Close(ctx)
 }
@@ -62,30 +63,54 @@ func startCollector(t *testing.T) *otlptest.Receiver {
 	return receiver
 }
 
-// tracedShops are the guide's HTTP services. Each calls pay under Idempotency.
-var tracedShops = map[string]func(locks *core.Locks, pay func(ctx context.Context, order string) int) http.Handler{
-	"gin": func(locks *core.Locks, pay func(context.Context, string) int) http.Handler {
+// A tracedShop is one of the guide's HTTP services, which calls pay under Idempotency. With hideKeys it
+// has the block that keeps keys out of traces, and otherwise the single line.
+type tracedShop func(locks *core.Locks, hideKeys bool, pay func(ctx context.Context, order string) int) http.Handler
+
+var tracedShops = map[string]tracedShop{
+	"gin": func(locks *core.Locks, hideKeys bool, pay func(context.Context, string) int) http.Handler {
 		r := gin.New()
-		//docs:block docs/observability/README.md otelgin.Middleware(
+		if hideKeys {
+			//docs:block docs/observability/README.md r.Use(restoreErrors
+		} else {
+			//docs:block docs/observability/README.md r.Use(otelgin.
+		}
 		r.Use(ginlock.Idempotency(userHeader, time.Hour, ginlock.WithLocker(locks)))
 		r.POST("/orders/:order/pay", func(c *gin.Context) { c.String(pay(c.Request.Context(), c.Param("order")), "done") })
 		return r
 	},
-	"echo": func(locks *core.Locks, pay func(context.Context, string) int) http.Handler {
+	"echo": func(locks *core.Locks, hideKeys bool, pay func(context.Context, string) int) http.Handler {
 		e := echo.New()
-		//docs:block docs/observability/README.md otelecho.Middleware(
+		if hideKeys {
+			//docs:block docs/observability/README.md traced := otelecho.
+		} else {
+			//docs:block docs/observability/README.md e.Use(otelecho.
+		}
 		e.Use(echolock.Idempotency(echolock.Header("User"), time.Hour, echolock.WithLocker(locks)))
 		e.POST("/orders/:order/pay", func(c echo.Context) error { return c.String(pay(c.Request().Context(), c.Param("order")), "done") })
 		return e
 	},
+	"echo5": newTracedEcho5Shop,
+	"net-http": func(locks *core.Locks, _ bool, pay func(context.Context, string) int) http.Handler {
+		mux, server := http.NewServeMux(), new(http.Server)
+		//docs:block docs/observability/README.md otelhttp.NewHandler(
+		idempotency := httplock.Idempotency(httplock.Header("User"), time.Hour, httplock.WithLocker(locks))
+		mux.Handle("POST /orders/{order}/pay", idempotency(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			w.WriteHeader(pay(r.Context(), r.PathValue("order")))
+		})))
+		return server.Handler
+	},
 }
 
 // serveTracedOrders starts the guide's gRPC service. stop waits for its calls.
-func serveTracedOrders(t *testing.T, locks *core.Locks) (address string, stop func()) {
-	core.SetDefault(locks)
-	t.Cleanup(func() { core.SetDefault(nil) })
+func serveTracedOrders(t *testing.T, locks *core.Locks, hideKeys bool) (address string, stop func()) {
 	order, auth := grpclock.Named("order", grpclock.Field("order.id")), grpcAuth
-	//docs:block docs/observability/README.md otelgrpc.NewServerHandler(
+	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithMethods("/shop.Orders/Pay"), grpclock.WithLocker(locks))
+	if hideKeys {
+		//docs:block docs/observability/README.md (hideErrors, auth, lock)
+		return listenGRPC(t, server), server.GracefulStop
+	}
+	//docs:block docs/observability/README.md (auth, lock)
 	return listenGRPC(t, server), server.GracefulStop
 }
 
@@ -109,16 +134,18 @@ func dialTracedOrders(t *testing.T, ordersAddress string) func(context.Context, 
 func TestTracingSetup_OneTraceAcrossServices(t *testing.T) {
 	for framework, newShop := range tracedShops {
 		for _, c := range []struct {
-			title   string
-			prepare func(t *testing.T, ordersRedis *redistest.Server)
-			want    string
+			title    string
+			hideKeys bool
+			prepare  func(t *testing.T, ordersRedis *redistest.Server)
+			want     string
 		}{
-			{"paid", func(*testing.T, *redistest.Server) {}, "orders: order acquired"},
-			{"refused", func(t *testing.T, server *redistest.Server) {
+			{"paid", false, func(*testing.T, *redistest.Server) {}, "orders: order acquired"},
+			{"paid, with hidden keys", true, func(*testing.T, *redistest.Server) {}, "orders: order acquired"},
+			{"refused", true, func(t *testing.T, server *redistest.Server) {
 				startPods(t, core.Redis(server.Client()))
 				t.Cleanup(hold(t, "order:42"))
 			}, "orders: order contended"},
-			{"outage", func(_ *testing.T, server *redistest.Server) { server.Kill() },
+			{"outage", true, func(_ *testing.T, server *redistest.Server) { server.Kill() },
 				"orders: order error unavailable latchkit: backend unavailable: connection refused"},
 		} {
 			t.Run(framework+"/"+c.title, func(t *testing.T) {
@@ -129,12 +156,12 @@ func TestTracingSetup_OneTraceAcrossServices(t *testing.T) {
 
 				t.Setenv("OTEL_SERVICE_NAME", "orders")
 				wantError(t, runTraced(t.Context(), ordersClient, func(locks *core.Locks) {
-					address, stop := serveTracedOrders(t, locks)
+					address, stop := serveTracedOrders(t, locks, c.hideKeys)
 					defer stop()
 
 					t.Setenv("OTEL_SERVICE_NAME", "")
 					wantError(t, runTraced(t.Context(), shopRedis.Client(), func(locks *core.Locks) {
-						send(t.Context(), newShop(locks, dialTracedOrders(t, address)), "/orders/42/pay", "", "User", "ada", "Idempotency-Key", "k1")
+						send(t.Context(), newShop(locks, c.hideKeys, dialTracedOrders(t, address)), "/orders/42/pay", "", "User", "ada", "Idempotency-Key", "k1")
 					}), nil)
 				}), nil)
 
@@ -152,33 +179,50 @@ func TestTracingSetup_OneTraceAcrossServices(t *testing.T) {
 func TestTracingSetup_NoSpanShowsTheKey(t *testing.T) {
 	for framework, newShop := range tracedShops {
 		t.Run(framework, func(t *testing.T) {
-			receiver, server := startCollector(t), redistest.Start(t)
-			rdb := server.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
-
-			wantError(t, runTraced(t.Context(), rdb, func(locks *core.Locks) {
-				var shop http.Handler
-				pay := func(body string) int {
-					return send(t.Context(), shop, "/orders/42/pay", body, "User", "secret-user", "Idempotency-Key", "secret-key").Code
-				}
-				shop = newShop(locks, func(context.Context, string) int {
-					wantEqual(t, "a duplicate", pay("cents=1"), http.StatusConflict)
-					wantEqual(t, "another request with the key", pay("cents=2"), http.StatusUnprocessableEntity)
-					return http.StatusBadGateway
-				})
-				wantEqual(t, "the first request", pay("cents=1"), http.StatusBadGateway)
-
-				server.Kill()
-				wantEqual(t, "a request in an outage", pay("cents=1"), http.StatusServiceUnavailable)
-			}), nil)
-
-			wantEqual(t, "acquire spans", len(receiver.Spans("lock.acquire")), 4)
-			for _, span := range receiver.Spans("") {
-				if text := span.String(); strings.Contains(text, "secret") {
-					t.Errorf("the span is %s, want one without the user and the idempotency key", text)
-				}
+			if spans := spansWithTheKey(t, newShop, true); len(spans) > 0 {
+				t.Errorf("the spans %s show the user or the idempotency key", spans)
 			}
 		})
 	}
+}
+
+// The guide says which of its single lines can export a key.
+func TestTracingSetup_SingleLineShowsTheKey(t *testing.T) {
+	for framework, newShop := range tracedShops {
+		t.Run(framework, func(t *testing.T) {
+			wantEqual(t, "a span shows the key", len(spansWithTheKey(t, newShop, false)) > 0, framework != "net-http")
+		})
+	}
+}
+
+// spansWithTheKey has a shop reject requests for three reasons, and returns the spans that show their key.
+func spansWithTheKey(t *testing.T, newShop tracedShop, hideKeys bool) (spans []string) {
+	receiver, server := startCollector(t), redistest.Start(t)
+	rdb := server.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
+
+	wantError(t, runTraced(t.Context(), rdb, func(locks *core.Locks) {
+		var shop http.Handler
+		pay := func(body string) int {
+			return send(t.Context(), shop, "/orders/42/pay", body, "User", "secret-user", "Idempotency-Key", "secret-key").Code
+		}
+		shop = newShop(locks, hideKeys, func(context.Context, string) int {
+			wantEqual(t, "a duplicate", pay("cents=1"), http.StatusConflict)
+			wantEqual(t, "another request with the key", pay("cents=2"), http.StatusUnprocessableEntity)
+			return http.StatusBadGateway
+		})
+		wantEqual(t, "the first request", pay("cents=1"), http.StatusBadGateway)
+
+		server.Kill()
+		wantEqual(t, "a request in an outage", pay("cents=1"), http.StatusServiceUnavailable)
+	}), nil)
+
+	wantEqual(t, "acquire spans", len(receiver.Spans("lock.acquire")), 4)
+	for _, span := range receiver.Spans("") {
+		if text := span.String(); strings.Contains(text, "secret") {
+			spans = append(spans, text)
+		}
+	}
+	return spans
 }
 
 // describeAcquires returns a line for each lock.acquire, sorted.
@@ -265,7 +309,7 @@ func TestTracingSetup_AlertFilterExcludesJobs(t *testing.T) {
 	wantError(t, runTraced(ctx, redistest.Start(t).Client(), func(locks *core.Locks) {
 		//docs:block docs/observability/README.md core.WithName("report")
 		wantError(t, err, nil)
-		shop := tracedShops["gin"](locks, func(context.Context, string) int { return http.StatusOK })
+		shop := tracedShops["gin"](locks, false, func(context.Context, string) int { return http.StatusOK })
 		send(ctx, shop, "/orders/42/pay", "", "User", "ada", "Idempotency-Key", "k1")
 	}), nil)
 

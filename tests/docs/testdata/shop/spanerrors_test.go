@@ -32,7 +32,7 @@ var tracedPayments = map[string]func(locks *core.Locks, logError func(error)) ht
 				logError(e.Err)
 			}
 		})
-		//docs:block docs/observability/README.md otelgin.Middleware(
+		//docs:block docs/observability/README.md r.Use(restoreErrors
 		r.Use(ginlock.Idempotency(userHeader, time.Hour, ginlock.WithLocker(locks)))
 		r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks)), payOrder)
 		return r
@@ -46,7 +46,7 @@ var tracedPayments = map[string]func(locks *core.Locks, logError func(error)) ht
 				return err
 			}
 		})
-		//docs:block docs/observability/README.md otelecho.Middleware(
+		//docs:block docs/observability/README.md traced := otelecho.
 		e.Use(echolock.Idempotency(echolock.Header("User"), time.Hour, echolock.WithLocker(locks)))
 		e.POST("/orders/:order/pay", func(c echo.Context) error {
 			receipt, err := payOnce(c.Request().Context(), c.Param("order"))
@@ -57,6 +57,7 @@ var tracedPayments = map[string]func(locks *core.Locks, logError func(error)) ht
 		}, echolock.ByParam("order", echolock.WithLocker(locks)))
 		return e
 	},
+	"echo5": newTracedEcho5Payments,
 }
 
 // The subtests share one server, because it is slow to start.
@@ -115,7 +116,7 @@ func testErrorOverGRPC(t *testing.T) {
 	}
 
 	wantError(t, runTraced(t.Context(), redistest.Start(t).Client(), func(locks *core.Locks) {
-		address, stop := serveTracedOrders(t, locks)
+		address, stop := serveTracedOrders(t, locks, true)
 		defer stop()
 		wantEqual(t, "the payment", dialTracedOrders(t, address)(t.Context(), "42"), http.StatusBadGateway)
 	}), nil)
