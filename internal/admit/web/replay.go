@@ -2,7 +2,6 @@ package web
 
 import (
 	"net/http"
-	"time"
 
 	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
@@ -40,7 +39,7 @@ type bodyDiscarder interface {
 //
 // It is not part of WriteReplay, because after a slow body the adapter must first check that its
 // pooled context still serves this request.
-func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rejection *admit.Rejection, waited time.Duration) {
+func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rejection *admit.Rejection) {
 	if !reqbody.IsUnbuffered(r) || !response.CanReplay(r, rejection.Stored) {
 		return
 	}
@@ -48,6 +47,6 @@ func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rej
 	if discarder, ok := x.(bodyDiscarder); ok {
 		discarder.DiscardBody()
 	} else {
-		reqbody.Discard(w, r, waited)
+		reqbody.Discard(w, r)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/latchkit/latchkit/internal/admit"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
@@ -96,11 +95,10 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 		return s.RefuseKey(r.Context(), err)
 	}
 
-	waitBegan := time.Now()
 	admission, rejection := s.Enter(r.Context(), request)
 	res.Release() // only a request that waits counts against the budget
 	if rejection != nil {
-		discardBeforeReplay(w, r, x, rejection, time.Since(waitBegan))
+		discardBeforeReplay(w, r, x, rejection)
 		return rejection
 	}
 	return s.serveAdmitted(w, r, x, admission)

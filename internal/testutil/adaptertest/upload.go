@@ -3,6 +3,7 @@ package adaptertest
 import (
 	"bufio"
 	"bytes"
+	"compress/gzip"
 	"fmt"
 	"io"
 	"net"
@@ -34,8 +35,9 @@ func (a Idempotency[K, O, M]) RunUploads(t *testing.T) {
 	if !a.Buffered {
 		t.Run("Expect", a.testUploadIsNotRequested)
 		t.Run("slow client", a.testSlowUpload)
-		t.Run("a writer without deadlines", a.testUploadWithFixedDeadline)
-		t.Run("a writer without deadlines, after a wait", a.testUploadAfterWait)
+		t.Run("behind a status logger", a.testUploadBehindLogger)
+		t.Run("behind a writer that hides the connection", a.testUploadBehindOpaqueWriter)
+		t.Run("behind a pooled writer", a.testUploadBehindPooledWriter)
 	}
 }
 
@@ -96,6 +98,12 @@ func WantReplay(t *testing.T, conn net.Conn) {
 	}
 	if res.StatusCode != http.StatusOK || res.Header.Get("Idempotency-Replayed") != "true" {
 		t.Fatalf("got %d with the header %v, want a replayed 200", res.StatusCode, res.Header)
+	}
+
+	if res.Header.Get("Content-Encoding") == "gzip" {
+		if res.Body, err = gzip.NewReader(res.Body); err != nil {
+			t.Fatalf("decompressing the replay: %v", err)
+		}
 	}
 	if body, err := io.ReadAll(res.Body); string(body) != "run 1" || err != nil {
 		t.Errorf(`got the body %q and the error %v, want "run 1"`, body, err)

@@ -3,6 +3,7 @@ package reqbody
 import (
 	"io"
 	"net/http"
+	"reflect"
 	"time"
 )
 
@@ -14,45 +15,59 @@ func IsUnbuffered(r *http.Request) bool {
 
 // Discard reads and drops an unbuffered body, at the minimum read rate. It leaves the body alone over
 // HTTP/2, which can end a request without closing its connection, and if the client waits for
-// "100 Continue" before it sends. waited is how long the request has waited for its lock.
-func Discard(w http.ResponseWriter, r *http.Request, waited time.Duration) {
+// "100 Continue" before it sends.
+func Discard(w http.ResponseWriter, r *http.Request) {
 	if r.ProtoMajor != 1 || r.Header.Get("Expect") != "" {
 		return
 	}
 
-	body, done := limitReadRate(w, r, maxReadCredit)
+	// Both writers are found before the body is read, because a pooled one may serve another request
+	// afterwards. Only the write deadline is set behind a writer without Unwrap: a slow client is not
+	// dropped there, as for any other body.
+	forReads, forWrites := findDeadlines(w, false), findDeadlines(w, true)
+
+	body, done := limitReadRate(forReads, r, maxReadCredit)
 	defer done()
+	_, _ = io.Copy(io.Discard, body) // the response is worth sending anyway
 
 	// The server's WriteTimeout has run since the header arrived. The handler of an upload may extend
 	// it, but that handler does not run now.
 	if server, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && server.WriteTimeout > 0 {
-		renew := func() error {
-			return http.NewResponseController(w).SetWriteDeadline(time.Now().Add(server.WriteTimeout))
-		}
-		if renew() != nil {
-			discardWithin(w, body, r.ContentLength, server.WriteTimeout-waited)
-			return
-		}
-		defer func() { _ = renew() }()
+		_ = http.NewResponseController(forWrites).SetWriteDeadline(time.Now().Add(server.WriteTimeout))
 	}
-	_, _ = io.Copy(io.Discard, body) // the response is worth sending anyway
 }
 
-// discardWithin drops as much of body as leaves time to respond within a timeout that cannot be
-// renewed. It takes half of the timeout, and up to 90 % while the upload is on course to end in time.
-func discardWithin(w http.ResponseWriter, body io.Reader, length int64, timeout time.Duration) {
-	began, buffer := time.Now(), make([]byte, 8<<10)
-	for read, allowed := int64(0), timeout/2; time.Since(began) < allowed; {
-		n, err := body.Read(buffer)
-		if err != nil {
-			return
-		}
-
-		read += int64(n)
-		progress := min(float64(read)/float64(length), 0.9)
-		allowed = max(allowed, time.Duration(progress*float64(timeout)))
+// findDeadlines returns the writer in w that sets the connection's deadlines, or else the innermost
+// one that it can reach. It follows Unwrap, and with followsField also [embeddedWriter].
+func findDeadlines(w http.ResponseWriter, followsField bool) http.ResponseWriter {
+	switch wrapper := w.(type) {
+	case interface{ SetWriteDeadline(time.Time) error }:
+		return w
+	case interface{ Unwrap() http.ResponseWriter }:
+		return findDeadlines(wrapper.Unwrap(), followsField)
 	}
 
-	// net/http would otherwise read up to 256 KiB more before it sends the response.
-	w.Header().Set("Connection", "close")
+	if inner, ok := embeddedWriter(w); ok && followsField {
+		return findDeadlines(inner, followsField)
+	}
+	return w
+}
+
+// embeddedWriter returns the exported embedded field ResponseWriter of w. gin's gzip and most status
+// loggers have that field, and no Unwrap.
+func embeddedWriter(w http.ResponseWriter) (inner http.ResponseWriter, ok bool) {
+	wrapper := reflect.Indirect(reflect.ValueOf(w))
+	if wrapper.Kind() != reflect.Struct {
+		return nil, false
+	}
+	field, ok := wrapper.Type().FieldByName("ResponseWriter")
+	if !ok || !field.Anonymous {
+		return nil, false
+	}
+
+	value, err := wrapper.FieldByIndexErr(field.Index)
+	if err != nil || !value.CanInterface() {
+		return nil, false
+	}
+	return reflect.TypeAssert[http.ResponseWriter](value)
 }
