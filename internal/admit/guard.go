@@ -42,7 +42,9 @@ type Guard struct {
 	failedOpen *logThrottle // nil without EnableFailOpen
 	keyErrors  logThrottle  // of the user's own key functions
 
-	hasWarnedOfFence bool // see WarnIfFencesSubmission; guarded by countersMu
+	// These are guarded by countersMu.
+	mistakes         map[string]*logThrottle // see logMisuse
+	hasWarnedOfFence bool                    // see WarnIfFencesSubmission
 }
 
 // Request is what a Guard needs to know about a request.
@@ -184,7 +186,7 @@ func (g *Guard) finish(ctx context.Context, r *Rejection) *Rejection {
 		r.RetryAfter = delay
 	}
 
-	r.log(ctx)
+	g.log(ctx, r)
 	g.logKeyError(ctx, r)
 	return r
 }

@@ -4,11 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
@@ -50,6 +54,72 @@ func TestRefuse_LogsDenialAtBoundedRate(t *testing.T) {
 	}
 	if n := denials.count(time.Now().Add(logInterval)); n != 100 {
 		t.Errorf("the next line counts %d requests, want 100", n)
+	}
+}
+
+// One middleware serves all routes. Each has its own mistake, and the first has most of the requests.
+func TestRefuse_LogsEachMistakeAtBoundedRate(t *testing.T) {
+	log := logtest.Capture(t)
+	synctest.Test(t, func(t *testing.T) {
+		g := &Guard{}
+		misspelled := func(route string) { g.RefuseKey(t.Context(), NotDeclared(`path parameter "id" of the route `+route)) }
+		for range 1000 {
+			misspelled("/pay")
+		}
+		misspelled("/refund")
+		for order := range 1000 {
+			g.Refuse(t.Context(), fmt.Errorf("acquire order:%d: %w", order, core.ErrConflict))
+		}
+		time.Sleep(logInterval)
+		misspelled("/pay")
+	})
+
+	want := []string{`requests=1 .*/pay`, `requests=1 .*/refund`, `requests=1 .*order:0`, `requests=1000 .*/pay`}
+	if !regexp.MustCompile(`^.*level=ERROR.*` + strings.Join(want, `.*\n.*level=ERROR.*`) + `.*\n$`).MatchString(log.String()) {
+		t.Errorf("want one error for each of %q, got\n%.1000s", want, log)
+	}
+}
+
+// A handler may pass any error to httplock.RefusalOf.
+func TestRefuse_LogsEveryDistinctErrorInBoundedMemory(t *testing.T) {
+	log := logtest.Capture(t)
+
+	const requests = 3 * maxMistakes
+	g := &Guard{}
+	for order := range requests {
+		g.Refuse(t.Context(), fmt.Errorf("order %d has no customer", order))
+	}
+	if lines := strings.Count(log.String(), "\n"); lines != requests || len(g.mistakes) > maxMistakes {
+		t.Errorf("logged %d lines and kept %d texts, want %d and at most %d", lines, len(g.mistakes), requests, maxMistakes)
+	}
+}
+
+func TestRefuse_AdviceForEndedLease(t *testing.T) {
+	// The caller's client has hung up, so the caller has released its lock before its call arrives.
+	locks, secret := locktest.New(t), []byte("a secret that both ends know")
+	lease, err := locks.Acquire(t.Context(), "order:42")
+	if err != nil {
+		t.Fatal(err)
+	}
+	token, err := lease.Export(secret, time.Minute)
+	if err := errors.Join(err, lease.Release(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	_, lateCall := locks.Acquire(core.ContextWithOwner(t.Context(), secret, token), "order:42")
+
+	const leaseHint = "the caller's lease has ended"
+	for err, want := range map[error]string{
+		lateCall:         leaseHint,
+		driver.ErrTaken:  leaseHint,
+		core.ErrReleased: leaseHint,
+		fmt.Errorf("%w: not renewed: %w", core.ErrLost, core.ErrUnavailable): outageHint,
+	} {
+		log := logtest.Capture(t)
+		outages = logThrottle{}
+
+		if r := new(Guard).Refuse(t.Context(), err); r.Reason != Unavailable || !strings.Contains(log.String(), want) {
+			t.Errorf("%v: got %v and the log %q, want unavailable and the advice %q", err, r.Reason, log, want)
+		}
 	}
 }
 

@@ -101,7 +101,7 @@ func (r *Rejection) compareFingerprint(fingerprint string) {
 }
 
 // log reports the rejections that only the service's operators can fix.
-func (r *Rejection) log(ctx context.Context) {
+func (g *Guard) log(ctx context.Context, r *Rejection) {
 	// A request may end before the backend call times out. That is an outage too.
 	endedInOutage := (r.Reason == Deadline || r.Reason == Gone) && errors.Is(r.Err, core.ErrUnavailable)
 
@@ -112,7 +112,7 @@ func (r *Rejection) log(ctx context.Context) {
 				"requests", n, "error", r.Err, "next", "check the password and permissions of the backend's user (in Redis, its ACL)")
 		}
 	case r.Reason == Misuse:
-		slog.ErrorContext(ctx, "latchkit: request refused because of a programming or configuration error", "error", r.Err)
+		g.logMisuse(ctx, r.Err)
 	case r.Reason == Unavailable, r.Reason == Overloaded, endedInOutage:
 		if n := outages.count(time.Now()); n > 0 {
 			slog.WarnContext(ctx, "latchkit: requests are refused, because no lock can be taken",
@@ -130,6 +130,9 @@ func (r *Rejection) outageHint() string {
 		return "too many requests are waiting for one key: find its holder on the debug page or, in Redis, with lockctl show"
 	case errors.Is(r.Err, core.ErrClosed):
 		return "the locks were closed before the server: call the server's Shutdown first"
+	case isLeaseEnded(r.Err) && !errors.Is(r.Err, core.ErrUnavailable):
+		return "the caller's lease has ended, and this request would have run under it: " +
+			"check whether the caller has given up, as it does when its client hangs up, or has lost its lock"
 	default:
 		return outageHint
 	}
@@ -177,7 +180,7 @@ func classify(ctx context.Context, err error) *Rejection {
 		return &Rejection{Reason: BadKey, Err: err}
 	case isAny(err, core.ErrUnavailable, core.ErrClosed, core.ErrTooManyWaiters):
 		return &Rejection{Reason: Unavailable, Err: err}
-	case isAny(err, core.ErrLost, core.ErrReleased, core.ErrNotHeld, core.ErrMaxHold):
+	case isLeaseEnded(err):
 		// The request runs under a lease on the same key, and that lease has ended.
 		return &Rejection{Reason: Unavailable, Err: err}
 	default:
@@ -204,6 +207,10 @@ func classifyContextError(ctx context.Context, err error) *Rejection {
 		return &Rejection{Reason: Gone, Err: err}
 	}
 	return &Rejection{Reason: Deadline, Err: err}
+}
+
+func isLeaseEnded(err error) bool {
+	return isAny(err, core.ErrLost, core.ErrReleased, core.ErrNotHeld, core.ErrMaxHold)
 }
 
 func isAny(err error, targets ...error) bool {

@@ -120,8 +120,10 @@ func undeclaredParam(t *testing.T, h HTTP, proto string) {
 	if strings.Contains(got.body, "orderID") {
 		t.Errorf("the body is %s, want no mention of the undeclared parameter orderID", got.body)
 	}
-	if text := logged.String(); !strings.Contains(text, "orderID") {
-		t.Errorf("logged %q, want the parameter", text)
+
+	service.do(t.Context(), http.MethodPost, "/o/43", nil, nil)
+	if text := logged.String(); strings.Count(text, "orderID") != 1 {
+		t.Errorf("two requests logged %q, want the parameter once", text)
 	}
 }
 

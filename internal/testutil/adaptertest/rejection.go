@@ -25,6 +25,7 @@ var RejectionCases = Feature{
 		{"retry advice", retryAdvice},
 		{"backend down is not busy", backendDown},
 		{"other errors of the lock", lockErrors},
+		{"a mistake is logged once", mistakeIsLoggedOnce},
 	},
 	http: []httpCase{
 		{"problems", problemResponses},
@@ -160,6 +161,24 @@ func lockErrors(t *testing.T, a Adapter) {
 		call := a.Serve(t, Service{Options: Options{Locker: RefusingLocker(err)}, Handle: succeed})
 		if result := call(t.Context(), "pay", "42"); result.Reason != admit.Misuse {
 			t.Errorf("%v: %+v, want misuse", err, result)
+		}
+	}
+}
+
+// The error of a missing table has the request's key in its text.
+func mistakeIsLoggedOnce(t *testing.T, a Adapter) {
+	logged := logtest.Capture(t)
+	for services := 1; services <= 2; services++ {
+		locker := core.LockerFunc(func(_ context.Context, key string, _ ...core.Option) (*core.Lease, error) {
+			return nil, fmt.Errorf("acquire %q: %w: the table is missing", key, core.ErrInvalidOption)
+		})
+		call := a.Serve(t, Service{Options: Options{Locker: locker}, Handle: succeed})
+		for order := range 20 {
+			call(t.Context(), "pay", fmt.Sprint(order+1))
+		}
+
+		if lines := strings.Count(logged.String(), "the table is missing"); lines != services {
+			t.Fatalf("%d services logged %d lines, want one each:\n%s", services, lines, logged)
 		}
 	}
 }
