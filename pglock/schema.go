@@ -4,19 +4,23 @@ package pglock
 // the search path, unless that path already has them. It is one statement, and is safe to run at
 // every start, from several instances at once, and beside open transactions.
 //
-// It also pads a small table with empty pages, so that PostgreSQL does not scan the table during its
-// first burst. That step is skipped if the role may not insert or the table is locked.
+// It also adds 100 rows of padding if the table lacks them, so that PostgreSQL does not scan a table
+// that has few locks. That step is skipped if the role may not insert or the table is locked.
 func Schema() string { return schemaSQL }
 
 // IF NOT EXISTS alone fails when two sessions create the table at once, hence the advisory lock (its
 // number is "latchkit" in ASCII). The test around it keeps later starts from running CREATE INDEX,
 // which would block all locks while it waits for open transactions.
 //
-// A statement that is prepared while the table has only a few pages scans it, and goes on doing so
-// after it has grown. So the inner block adds pages with rows that it always rolls back, and
-// vacuum_truncate keeps them. The block takes its lock first and with NOWAIT, because reading the size
-// would wait behind an ALTER TABLE, and inserting behind a REINDEX. Its keys cannot collide with real
-// ones, whose spaces are percent-encoded.
+// While the table has few rows or pages, PostgreSQL caches query plans with a sequential scan, and
+// keeps them after the table has grown. So the inner block adds wide rows that no sweep deletes. Their
+// keys are random, so that data can be restored into a padded table, and have a space, which real keys
+// percent-encode. Their date depends on the session's time zone, so the test for them allows a margin.
+// The planner counts them only after ANALYZE. A table with many rows is spared that, and if the role
+// does not own the table, autovacuum does it.
+//
+// The block takes its lock first and with NOWAIT, because it would otherwise wait behind an ALTER TABLE
+// or a REINDEX. If it has nothing to insert, it rolls back to free that lock.
 const schemaSQL = `DO $$
 BEGIN
 	PERFORM pg_advisory_xact_lock(7809651199139604852);
@@ -34,11 +38,14 @@ BEGIN
 
 	BEGIN
 		LOCK latchkit_locks IN ROW EXCLUSIVE MODE NOWAIT;
-		IF pg_relation_size('latchkit_locks') < 128 * 1024 THEN
-			INSERT INTO latchkit_locks (key, holders, fence, expires)
-			SELECT 'rolled back ' || n, '{}', 0, now() FROM generate_series(1, 2000) n;
+		INSERT INTO latchkit_locks (key, holders, fence, fingerprint, expires)
+		SELECT 'padding ' || md5(random()::text), '{}', 0, repeat(' ', 1800)::bytea, '9999-01-01' FROM generate_series(1, 100)
+		WHERE NOT EXISTS (SELECT FROM latchkit_locks WHERE expires > '9998-01-01');
+		IF NOT FOUND THEN
+			RAISE 'roll back';
+		ELSIF (SELECT reltuples < 1000 FROM pg_class WHERE oid = 'latchkit_locks'::regclass) THEN
+			ANALYZE (SKIP_LOCKED) latchkit_locks;
 		END IF;
-		RAISE 'roll back';
 	EXCEPTION WHEN OTHERS THEN
 		NULL; -- also if there was no lock or no privilege, or the server is read-only
 	END;

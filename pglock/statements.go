@@ -8,7 +8,7 @@ package pglock
 //   - It locks rows in the order of their keys, so that statements cannot deadlock.
 //   - It tests the kind of the calls, so that it does nothing if a pooler runs it in place of another.
 //     That test also makes the planner expect one call, and so use the primary key unless the table
-//     has only a few pages. [Schema] pads it for that reason.
+//     has only a few rows. [Schema] pads it for that reason.
 //
 // It keeps these invariants of a row:
 //   - holders maps each owner token, and doneOwner for a completion, to an [entry].

@@ -30,10 +30,13 @@ const (
 
 	// maxMemoryRelease has the same formats too.
 	maxMemoryRelease = "c3dd3d981b15da2ca74adca720ceaa0bc32fffc0"
+
+	// emptyPagesRelease has the same formats too. It pads pglock's table with empty pages.
+	emptyPagesRelease = "f1d1ab47ac13e0d00e383d6663db49a9de5e41d9"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {

@@ -16,7 +16,7 @@ import (
 )
 
 // pglockReleases are the releases that have package pglock.
-var pglockReleases = []string{pglockRelease, lockNamesRelease, maxMemoryRelease}
+var pglockReleases = []string{pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease}
 
 // TestSideBySide_Pglock runs a process of a release and one of the working tree on one table.
 func TestSideBySide_Pglock(t *testing.T) {
@@ -43,6 +43,7 @@ func TestSideBySide_Pglock(t *testing.T) {
 
 				table := startLockTable(t, c.driverName, c.ttl, binaries)
 				table.startPeer(t, c.creator)
+				table.startPeer(t, "new") // pads the table, with rows that the audit would report
 				table.exec(t, auditSQL)
 				table.runScenarios(t)
 			})
@@ -288,6 +289,9 @@ func (l lockTable) testSweep(t *testing.T, _ deployment, a, b *peer, key string)
 		return l.queryText(t, `SELECT count(*) FROM latchkit_locks WHERE key = $1`, "shop:"+unused) == "0"
 	})
 
+	if rows := l.queryText(t, `SELECT count(*) FROM latchkit_locks WHERE key LIKE 'padding %'`); rows != "100" {
+		t.Errorf("%s rows of padding are left after the start and the sweep of %s, want 100", rows, b.name)
+	}
 	b.want(t, "busy", "acquire", request{Key: held})
 	b.want(t, "completed", "acquire", request{Key: cooling})
 	if next := a.acquire(t, ahead, "exclusive"); next.Fence <= fence {

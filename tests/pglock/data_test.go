@@ -79,10 +79,11 @@ func TestSweep_DeletesOnlyEndedRows(t *testing.T) {
 		db.begin(`SELECT FROM latchkit_locks WHERE key = 'locked' FOR UPDATE`)
 
 		acquire(t, db.engine(), "held")
-		testwait.Until(t, "the sweep", func() bool { return db.queryInt(`SELECT count(*) FROM latchkit_locks`) <= 5 })
-		if got := db.queryText(`SELECT string_agg(key, ' ' ORDER BY key) FROM latchkit_locks`); got != "ahead completed held locked recent" {
+		testwait.Until(t, "the sweep", func() bool { return db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE NOT `+isPadding) <= 5 })
+		if got := db.queryText(`SELECT string_agg(key, ' ' ORDER BY key) FROM latchkit_locks WHERE NOT ` + isPadding); got != "ahead completed held locked recent" {
 			t.Errorf("the rows after the sweep are %q, want ahead, completed, held, locked and recent", got)
 		}
+		db.wantPadding(paddingRows)
 	})
 }
 

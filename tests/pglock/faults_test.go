@@ -59,7 +59,7 @@ func TestLostReply(t *testing.T) {
 		proxy.loseReply("order:1")
 		_, err := locks.Acquire(t.Context(), "order:1")
 		wantInconclusive(t, err)
-		if db.queryInt(`SELECT count(*) FROM latchkit_locks`) != 1 {
+		if db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE NOT `+isPadding) != 1 {
 			t.Fatal("the statement did not run")
 		}
 		acquire(t, other, "order:1", core.WithWait(time.Minute)) // the grant is rolled back

@@ -141,7 +141,7 @@ func TestTransfer_OneWorkerResumes(t *testing.T) {
 		if !busy.Completed || string(busy.Result) != "url" || busy.Fingerprint != "csv" || busy.RetryAfter > time.Minute {
 			t.Errorf("the refusal is %+v, want a completed key with the result url and the fingerprint csv, for at most a minute", busy)
 		}
-		if db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE expires > now() + interval '1 minute'`) > 0 {
+		if db.queryInt(`SELECT count(*) FROM latchkit_locks WHERE expires > now() + interval '1 minute' AND NOT `+isPadding) > 0 {
 			t.Error("the row outlasts its completion")
 		}
 	})

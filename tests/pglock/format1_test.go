@@ -92,7 +92,7 @@ func TestFormat1_IsWritten(t *testing.T) {
 		wantRow := func(want string) {
 			t.Helper()
 			got := db.queryText(`SELECT concat_ws(' | ', key, replace(holders::text, to_jsonb(expires)::text, 'EXPIRES'), fingerprint, result)
-				FROM latchkit_locks`)
+				FROM latchkit_locks WHERE NOT ` + isPadding)
 			if got != want {
 				t.Errorf("got  %s\nwant %s", got, want)
 			}

@@ -145,6 +145,7 @@ func (db *database) countReads() int64 {
 func TestStatements_UseThePrimaryKey(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, db *database) {
 		db.exec(`ALTER TABLE latchkit_locks SET (autovacuum_enabled = off)`)
+		db.exec(`DELETE FROM latchkit_locks WHERE ` + isPadding)
 		db.exec(`INSERT INTO latchkit_locks SELECT 'old' || n, '{}', 1, '', NULL, now() - n * interval '1 millisecond'
 			FROM generate_series(1, 2000) n; ANALYZE latchkit_locks`)
 		backend := db.backend()

@@ -94,6 +94,18 @@ func newPostgres(opts PostgresOptions, settings []string) (s *Server, programs s
 	return s, programs, nil
 }
 
+// RestorePostgresSchema dumps a schema of the database postgres with pg_dump, and replaces it by the
+// dump with pg_restore.
+func (s *Server) RestorePostgresSchema(schema string) error {
+	programs, dump := filepath.Dir(s.argv[0]), filepath.Join(s.dir, schema+".dump")
+	connection := "--dbname=host=" + s.dir + " user=postgres dbname=postgres"
+
+	if err := s.run(filepath.Join(programs, "pg_dump"), connection, "--schema", schema, "--format=custom", "--no-sync", "--file", dump); err != nil {
+		return err
+	}
+	return s.run(filepath.Join(programs, "pg_restore"), connection, "--clean", "--exit-on-error", dump)
+}
+
 // psql runs query at a socket with the psql that belongs to this PostgreSQL, and returns the rows.
 func (s *Server) psql(socket, query string) (string, error) {
 	program := filepath.Join(filepath.Dir(s.argv[0]), "psql")
