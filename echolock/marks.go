@@ -9,14 +9,10 @@ import (
 // MarkFailed makes the request a failure, whatever its status and [WithSuccess] say. Nothing is stored
 // and the key is freed, so a retry runs the handler again. Use it for a failure that is sent with 200.
 //
-// Call it too in a handler that stops early, if a timeout sends its failure with 200 through the
-// handler's own context, or another middleware has set a 2xx status. The lock takes either for the
-// handler's success.
+// Like [MarkDone] it reaches every lock around the handler, and does nothing outside of one. Some
+// middlewares hide a failure from the lock; see the [rare cases].
 //
-// The lock cannot see a response that goes through a writer from outside it, such as one that an outer
-// middleware has saved. A handler that responds that way must call MarkFailed or [MarkDone].
-//
-// Like [MarkDone] it reaches every lock around the handler, and does nothing outside of one.
+// [rare cases]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#marks
 func MarkFailed(c echo.Context) { admit.MarkFailed(c.Request().Context()) }
 
 // MarkDone records that the work of the request is done, so that [WithReplay] or [WithCooldown] keeps
@@ -26,8 +22,9 @@ func MarkFailed(c echo.Context) { admit.MarkFailed(c.Request().Context()) }
 // Call it after the commit, and only when the whole request is done. The mark is kept in memory until
 // the handler returns, so it does not survive a crash; package sqllock covers that.
 //
-// It reaches every lock around the handler. It does nothing outside of one, or after the middleware has
-// returned. Code that has only the request's context calls httplock.MarkDone.
+// It reaches every lock around the handler. It does nothing outside of one, or after the middleware
+// has returned. Code that has only the request's context calls httplock.MarkDone. See also the
+// [rare cases].
 //
-// If the lock was lost, a cooldown of less than 5s is not kept.
+// [rare cases]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#marks
 func MarkDone(c echo.Context) { admit.MarkDone(c.Request().Context()) }

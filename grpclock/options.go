@@ -106,18 +106,14 @@ func WithPerMethod() Option { return newOption(rpc.WithPerMethod()) }
 func WithAllowDegraded(allow bool) Option { return newOption(rpc.WithAllowDegraded(allow)) }
 
 // WithFailOpen runs the handler without the lock while the backend is down, so duplicates may run too.
-// It logs that at most every 10s. Only an outage counts, as the [Redis guide] and the
-// [PostgreSQL guide] define it: a call that meets a busy key, denied access, a wrong set-up or closed
-// locks is rejected as usual. The option has no effect together with WithAllowDegraded(false), and a
-// lease that is lost still ends the handler.
+// It logs that at most every 10s. Only an outage counts: a call that meets a busy key, denied access,
+// a wrong set-up or closed locks is rejected as usual. The option has no effect together with
+// WithAllowDegraded(false), and a lease that is lost still ends the handler.
 //
 // While the backend hangs, each call first waits up to 2s for it. Package fallback avoids that delay.
+// [Failing open] says what counts as an outage.
 //
-// A call fails open only after its whole [core.WithWait], and is rejected if its deadline or wait
-// ends before the outage is known. It has no lease, so [core.WithMaxHold] does not limit it.
-//
-// [Redis guide]: https://github.com/latchkit/latchkit/blob/main/docs/redis.md#what-counts-as-an-outage
-// [PostgreSQL guide]: https://github.com/latchkit/latchkit/blob/main/docs/postgres.md#failures
+// [Failing open]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#failing-open
 func WithFailOpen() Option { return newOption(rpc.WithFailOpen()) }
 
 // WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default

@@ -23,15 +23,9 @@ func WithFingerprint(key KeyFunc) Option {
 // Not even the method and the path are compared, so routes must not share keys. The option has no
 // effect without WithReplay. Of WithFingerprint and WithoutFingerprint, the last one applies.
 //
-// Over HTTP/1, a body of known length is read and discarded before a replay, unless the client waits
-// for "100 Continue". Only a limit outside the lock bounds its size, and a timeout there must allow
-// for the upload. A client that is still sending a chunked body, or that is rejected, may see a broken
-// connection.
+// The [upload of a retry] is read and discarded before its replay, so put a size limit outside the lock.
 //
-// Behind a writer without Unwrap, such as that of gin's gzip, the server's WriteTimeout cannot be
-// renewed. The discard then stops after 50 to 90 % of what is left of it, even if an outer middleware
-// has extended the deadline. A slower upload gets its replay only if the client reads while it sends
-// and does not stall, so keep such writers off the routes of slow uploads.
+// [upload of a retry]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#the-upload-of-a-retry
 func WithoutFingerprint() Option {
 	return func(c *config) { c.Fingerprint, c.fingerprint = web.NoFingerprint, nil }
 }

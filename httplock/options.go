@@ -39,13 +39,8 @@ func WithAcquire(opts ...core.Option) Option {
 // [WithSuccess] accepts. A request whose lock was lost starts no cooldown.
 //
 // The cooldown belongs to the operation, "METHOD pattern key", and the lock to the resource: after
-// a payment, an order can be cancelled but not paid again. If the pattern matches a whole subtree,
-// the path is part of the operation. So is a prefix that was removed before the router, as by
-// [http.StripPrefix]: if clients may omit it, they can pay once with it and once without. The
-// cooldown costs a second key, and so a second round trip.
-//
-// [core.WithWait] applies to each of the two keys, so a request may wait twice as long.
-// Changing a route's pattern ends its cooldowns.
+// a payment, an order can be cancelled but not paid again. That costs a second key, and so a second
+// round trip. [core.WithWait] applies to each of the two keys, so a request may wait twice as long.
 func WithCooldown(d time.Duration) Option {
 	admit.RequireDuration("WithCooldown", d)
 	return func(c *config) { c.Cooldown = d }
@@ -58,11 +53,8 @@ func WithCooldown(d time.Duration) Option {
 //
 // It implies [WithDetached], so make it the outermost lock. Requests are compared by method, path,
 // query and body; see [WithFingerprint], [WithoutFingerprint] and [WithMaxBody].
-// [Duplicate submissions] says what is stored, and when a request can still run twice.
-//
-// A retry is rejected as completed if it does not accept the stored Content-Encoding, or if the
-// response may have been cut off: the handler failed or its context ended while it was writing, and
-// the body neither matches its Content-Length nor is one complete JSON document.
+// [Duplicate submissions] says what is stored, when a retry is rejected as completed instead, and
+// when a request can still run twice.
 //
 // [Duplicate submissions]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md
 func WithReplay(keep time.Duration) Option {
@@ -126,19 +118,14 @@ func WithAllowDegraded(allow bool) Option {
 }
 
 // WithFailOpen runs the handler without the lock while the backend is down, so duplicates may run too.
-// It logs that at most every 10s. Only an outage counts, as the [Redis guide] and the
-// [PostgreSQL guide] define it: a request that meets a busy key, denied access, a wrong set-up or
-// closed locks is rejected as usual. The option has no effect together with WithAllowDegraded(false),
-// and a lease that is lost still ends the handler.
+// It logs that at most every 10s. Only an outage counts: a request that meets a busy key, denied access,
+// a wrong set-up or closed locks is rejected as usual. The option has no effect together with
+// WithAllowDegraded(false), and a lease that is lost still ends the handler.
 //
-// While the backend hangs, each request first waits up to 2s for it. Package fallback avoids that
-// delay.
+// While the backend hangs, each request first waits up to 2s for it. Package fallback avoids that delay.
+// [Failing open] says what counts as an outage.
 //
-// A request fails open only after its whole [core.WithWait], and is rejected if its deadline or wait
-// ends before the outage is known. It has no lease, so [core.WithMaxHold] does not limit it.
-//
-// [Redis guide]: https://github.com/latchkit/latchkit/blob/main/docs/redis.md#what-counts-as-an-outage
-// [PostgreSQL guide]: https://github.com/latchkit/latchkit/blob/main/docs/postgres.md#failures
+// [Failing open]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#failing-open
 func WithFailOpen() Option { return func(c *config) { c.EnableFailOpen() } }
 
 // WithErrorHandler lets fn respond to rejected requests; err is a [*Refusal]. If fn writes nothing,

@@ -19,8 +19,8 @@ func MarkFailed(ctx context.Context) { admit.MarkFailed(ctx) }
 // Call it after the commit, and only when the whole call is done. The mark is kept in memory until
 // the handler returns, so it does not survive a crash; package sqllock covers that.
 //
-// It reaches every lock around the handler. It does nothing outside of one, or after the interceptor has
-// returned.
+// It reaches every lock around the handler. It does nothing outside of one, or after the interceptor
+// has returned. See also the [rare cases].
 //
-// If the lock was lost, a cooldown of less than 5s is not kept.
+// [rare cases]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#marks
 func MarkDone(ctx context.Context) { admit.MarkDone(ctx) }

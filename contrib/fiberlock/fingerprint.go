@@ -23,9 +23,10 @@ func WithFingerprint(key KeyFunc) Option {
 // Not even the method and the path are compared, so routes must not share keys. The option has no
 // effect without WithReplay. Of WithFingerprint and WithoutFingerprint, the last one applies.
 //
-// With StreamRequestBody, a body of known length is read and discarded before a replay, and only
-// ReadTimeout bounds the time for that. A client that is still sending may see a broken connection if
-// its body is chunked, if it is rejected, or if the lock is inside a timeout middleware.
+// With StreamRequestBody, the [upload of a retry] is read and discarded before its replay, and only
+// ReadTimeout bounds the time for that.
+//
+// [upload of a retry]: https://github.com/latchkit/latchkit/blob/main/docs/fiber.md#rare-cases
 func WithoutFingerprint() Option {
 	return func(m *middleware) { m.Fingerprint, m.fingerprint = web.NoFingerprint, nil }
 }

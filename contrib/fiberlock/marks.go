@@ -21,11 +21,11 @@ func MarkFailed(c fiber.Ctx) { admit.MarkFailed(c.Context()) }
 // Call it after the commit, and only when the whole request is done. The mark is kept in memory until
 // the handler returns, so it does not survive a crash; package sqllock covers that.
 //
-// It reaches every lock around the handler. It does nothing outside of one, or after the middleware has
-// returned. Code that has only a context, derived from c or c.Context(), calls httplock.MarkDone.
+// It reaches every lock around the handler. It does nothing outside of one, or after the middleware
+// has returned. Code that has only a context, derived from c or c.Context(), calls httplock.MarkDone.
+// See also the [rare cases].
 //
-// If the lock was lost, a cooldown of less than 5s is not kept. Do not mark with c after the
-// handler has returned, because c may serve another request by then.
+// [rare cases]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#marks
 func MarkDone(c fiber.Ctx) { admit.MarkDone(c.Context()) }
 
 // fiberCtxKey is where c has itself, so that it can be found from a context that is derived from c or
