@@ -68,9 +68,6 @@ func (ks *keyState) markLocalHoldersLocked(holders []Holder) {
 // A lease of this engine is lost at once. A holder in another process keeps working until its next
 // renewal, or until its deadline if it is not renewed. A free key is not an error; the errors are
 // those of [Locks.Inspect].
-//
-// On a [RedLock] it moves fencing tokens up to 2 s ahead. During that time any lock of the prefix may
-// need a second round trip.
 func (locks *Locks) ForceRelease(ctx context.Context, key string) error {
 	fullKey, inspector, err := locks.inspectorFor(key)
 	if err != nil {

@@ -34,10 +34,7 @@ const (
 // [WithStrictRestart] closes this gap.
 //
 // Locks are exclusive or shared. [WithFair], [WithLimit], [WithReplicas] and [Lease.Export] return
-// [ErrInvalidOption]. The [guide to RedLock] says how to run the nodes.
-//
-// A node that was down gets the completions that it missed only if their process still runs, for up
-// to 1,000 releases, and for a minute if a result exceeds 64 KiB.
+// [ErrInvalidOption]. The [guide to RedLock] says how to run the nodes, and lists their limits.
 //
 // Source: https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/
 //

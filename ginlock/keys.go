@@ -56,9 +56,9 @@ func Form(name string) KeyFunc { return web.Keyed(name, onBody(web.Form(name))) 
 // as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
 // handler can still read the whole body. See [WithMaxBody].
 //
-// A number with a fraction or an exponent results in 400 if it is 2^53 or more and float64 would
-// change it. A nested path such as "data.id" ignores ?id= if the body has the value, its type is
-// application/json and the method is not GET.
+// [Keys] has the rules for other places that name the value, and for very large numbers.
+//
+// [Keys]: https://github.com/latchkit/latchkit/blob/main/docs/keys.md
 func JSON(path string) KeyFunc { return web.Keyed(path, onBody(web.JSON(path))) }
 
 // BodyHash returns a key function that produces "body:" and the SHA-256 of the body in hexadecimal.

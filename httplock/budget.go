@@ -10,8 +10,7 @@ import "github.com/latchkit/latchkit/internal/admit/web"
 // waiting, and any other body stays unread until its handler runs. SetBodyBudget is safe for
 // concurrent use. It panics if n is not positive.
 //
-// Bodies that are not needed are buffered only while less than half of the budget is in use. Over
-// HTTP/2, an unread body stalls the other uploads on its connection, so raise
-// MaxReceiveBufferPerConnection in http.Server.HTTP2 if large bodies or streams wait. A needed body
-// that is still arriving is outside the budget.
+// [Keys] has the details, also for HTTP/2.
+//
+// [Keys]: https://github.com/latchkit/latchkit/blob/main/docs/keys.md#rare-cases
 func SetBodyBudget(n int64) { web.SetBodyBudget(n) }

@@ -58,9 +58,9 @@ func Form(name string) KeyFunc {
 // as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
 // handler can still read the whole body. See [WithMaxBody]. A compressed body gets 415.
 //
-// A number with a fraction or an exponent results in 400 if it is 2^53 or more and float64 would
-// change it. A nested path such as "data.id" ignores ?id= if the body has the value, its type is
-// application/json and the method is not GET.
+// [Keys] has the rules for other places that name the value, and for very large numbers.
+//
+// [Keys]: https://github.com/latchkit/latchkit/blob/main/docs/keys.md
 func JSON(path string) KeyFunc {
 	read := uncompressed(web.JSON(path), anyType)
 	return web.Keyed(path, field("JSON field "+strconv.Quote(path), read, path))
