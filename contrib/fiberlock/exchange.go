@@ -14,6 +14,9 @@ import (
 
 // exchange implements [web.Exchange]. fiber keeps a response in memory until all handlers have
 // returned, so the Recorder gets it afterwards, in one piece.
+//
+// The *http.Request and the Recorder's writer are only stand-ins, so read a header with x.c.Get and set
+// one with x.c.Set.
 type exchange struct {
 	*middleware
 	c       fiber.Ctx

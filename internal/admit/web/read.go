@@ -44,6 +44,8 @@ type lenientReader interface {
 
 // readRequest reads the key and the fingerprint of r, and reserves the body's share of the budget in
 // res. The caller must release res when the request has finished waiting, also after an error.
+//
+// It returns [admit.ErrNoKey] for a request whose handler runs without a lock.
 func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader, res *reqbody.Reservation) (admit.Request, error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return s.identify(r, x, func() {})

@@ -16,7 +16,10 @@ const defaultMaxReplay = 64 << 10
 // waiting for the handler. The keys are then kept for the rest of their TTL.
 var ErrStillRunning = errors.New("latchkit: the handler is still running")
 
-// Settings are what the options of every HTTP adapter set.
+// Settings are what the options of every HTTP adapter set. A field's default belongs in [Defaults]. A
+// setting that the RPC adapters need too is a field of [admit.Guard] instead.
+//
+// An adapter's exchange embeds its Settings, so its methods read a field as in x.MaxReplay.
 type Settings struct {
 	admit.Guard
 	ReadSettings
@@ -53,6 +56,10 @@ Use two middlewares, with the submission first:
 
 // Exchange is one request in its framework. An adapter implements it, and decides only what its
 // framework's errors and delayed statuses mean for the rule for success.
+//
+// Released modules implement it, so it can get neither a method nor a parameter. Ask for more through
+// a small optional interface, such as lenientReader. Reading a request's header needs one, because
+// fiber's *http.Request is a stand-in that lacks most headers.
 type Exchange interface {
 	RequestReader
 
@@ -60,6 +67,10 @@ type Exchange interface {
 	Route() string
 
 	// Attach makes r the framework's request, and sends what the handler writes through rec.
+	//
+	// It is the place to set a header of the response, with rec.Writer().Header().Set except in fiber.
+	// That header is stored and replayed like the handler's own. Attach also runs for a request that
+	// fails open and so has no lock, which admit.BypassOf(r.Context()) reports.
 	Attach(rec *Recorder, r *http.Request)
 	// Run runs the handler and returns the error that it ended with.
 	Run() error
@@ -105,6 +116,10 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 }
 
 // serveAdmitted runs the handler and releases the admission.
+//
+// A value that Serve finds for each request, such as the time spent in Enter, can reach Attach only in
+// the context. Wrap ctx with context.WithValue if the option needs it, and export a function that
+// reads the value from r.Context().
 func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Exchange, admission *admit.Admission) *admit.Rejection {
 	ctx := admission.Context()
 	rec := response.Record(w, r, s.Detaches())

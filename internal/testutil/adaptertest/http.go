@@ -88,7 +88,8 @@ type HTTPOptions struct {
 	Success  func(status int) bool
 }
 
-// OptionSet are the options of an adapter.
+// OptionSet are the options of an adapter. A case that needs one which an adapter has not set fails
+// with "OptionSet.Name is not set".
 type OptionSet[O any] struct {
 	Locker               func(core.Locker) O
 	Acquire              func(...core.Option) O
@@ -103,7 +104,12 @@ type OptionSet[O any] struct {
 	Success              func(func(status int) bool) O
 }
 
-// Make makes the adapter's options for o.
+// Make makes the adapter's options for o. It calls the function of a new option only if its value is
+// set, because the tests of released nested modules lack that function.
+//
+// It ignores o.FailOpen. To test an option with it, add a method of [Idempotency] to failopen.go and
+// call it from [Idempotency.RunFailOpen]. Append a.WithFailOpen() to the options, and take the backend
+// from stoppedRedis.
 func (set OptionSet[O]) Make(o HTTPOptions) []O {
 	set = namingMissing(set)
 	opts := []O{
