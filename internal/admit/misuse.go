@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"regexp"
 	"time"
-
-	"github.com/latchkit/latchkit/core"
 )
 
 // maxMistakes limits the memory of a Guard whose errors have a new text each time.
@@ -21,15 +20,16 @@ func (g *Guard) logMisuse(ctx context.Context, err error) {
 	}
 }
 
-// mistakeOf returns a text that is the same for all requests that fail for the same cause. That of a
-// key function's error names the route or the field, but that of Acquire has the request's key.
+// quotedValue matches a key as driver.Quote writes it.
+var quotedValue = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+
+// mistakeOf returns the text of err without the request's key, which the errors of core and sqllock
+// quote. A KeyError has no key, and quotes the route or the field instead.
 func mistakeOf(err error) string {
-	for _, kind := range []error{core.ErrInvalidOption, core.ErrConflict} {
-		if errors.Is(err, kind) {
-			return kind.Error()
-		}
+	if errors.As(err, new(*KeyError)) {
+		return err.Error()
 	}
-	return err.Error()
+	return quotedValue.ReplaceAllString(err.Error(), "")
 }
 
 func (g *Guard) throttleFor(mistake string) *logThrottle {

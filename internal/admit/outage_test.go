@@ -62,19 +62,26 @@ func TestRefuse_LogsEachMistakeAtBoundedRate(t *testing.T) {
 	log := logtest.Capture(t)
 	synctest.Test(t, func(t *testing.T) {
 		g := &Guard{}
-		misspelled := func(route string) { g.RefuseKey(t.Context(), NotDeclared(`path parameter "id" of the route `+route)) }
+		misspelled := func(route string) {
+			g.RefuseKey(t.Context(), NotDeclared(`path parameter "id" of the route `+driver.Quote(route)))
+		}
 		for range 1000 {
 			misspelled("/pay")
 		}
 		misspelled("/refund")
 		for order := range 1000 {
-			g.Refuse(t.Context(), fmt.Errorf("acquire order:%d: %w", order, core.ErrConflict))
+			g.Refuse(t.Context(), fmt.Errorf("once %s: the table was not found", driver.Quote(fmt.Sprint(`"order":`, order))))
 		}
+		g.Refuse(t.Context(), driver.Invalid("WithTTL", 0, "positive"))
+		g.Refuse(t.Context(), driver.Invalid("WithWait", -1, "positive"))
 		time.Sleep(logInterval)
 		misspelled("/pay")
 	})
 
-	want := []string{`requests=1 .*/pay`, `requests=1 .*/refund`, `requests=1 .*order:0`, `requests=1000 .*/pay`}
+	want := []string{
+		`requests=1 .*/pay`, `requests=1 .*/refund`, `requests=1 .*not found`, `requests=1 .*WithTTL`, `requests=1 .*WithWait`,
+		`requests=1000 .*/pay`,
+	}
 	if !regexp.MustCompile(`^.*level=ERROR.*` + strings.Join(want, `.*\n.*level=ERROR.*`) + `.*\n$`).MatchString(log.String()) {
 		t.Errorf("want one error for each of %q, got\n%.1000s", want, log)
 	}
