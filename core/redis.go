@@ -8,8 +8,8 @@ import (
 
 // Redis returns a Backend on one Redis server, a Sentinel set or a Cluster, depending on the
 // client. It needs Redis 6 or newer, or Valkey. The client is neither closed nor changed, and may
-// be wrapped in a type of your own. Its retry and timeout settings do not apply to locks, except
-// where go-redis asks a sentinel or looks up a Cluster's slots.
+// be wrapped in a type of your own. Its ReadTimeout and MaxRetries do not apply to locks, except
+// where go-redis asks a sentinel or looks up a Cluster's slots. Its DialerRetries does apply.
 //
 // [New] returns [ErrInvalidOption] for a nil client, and for a Ring or a MultiDBClient, which move
 // keys to another server and so allow two holders. Support for hooks that rewrite keys is
