@@ -52,10 +52,10 @@ func retryIfStarved(t testing.TB, measure func(func()) time.Duration, test func(
 	for n := 1; ; n++ {
 		a := &attempt{TB: t, number: n}
 		delay := a.run(measure, test)
-		if a.skipped {
-			t.SkipNow()
-		}
 		if !a.Failed() {
+			if a.skipped {
+				t.SkipNow()
+			}
 			return
 		}
 

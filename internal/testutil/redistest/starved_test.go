@@ -32,6 +32,18 @@ func TestRetryIfStarved_FailureCountsAtOnce(t *testing.T) {
 	})
 }
 
+func TestRetryIfStarved_SkipKeepsAnEarlierFailure(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		failed := runRecorded(t, measureStarvation, func(t testing.TB) {
+			t.Error("wrong")
+			t.Skip("the rest needs another server")
+		})
+		if !failed {
+			t.Error("the failure was dropped")
+		}
+	})
+}
+
 // starved is measureStarvation on a busy machine.
 func starved(f func()) time.Duration {
 	measureStarvation(f)
