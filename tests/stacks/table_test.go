@@ -147,9 +147,17 @@ func sendTwice(t *testing.T, s *service, st stack, c client, m mode, style style
 
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
-	go trial.send(ctx, firstTry, longTimeout)
+	left := make(chan struct{})
+	go func() {
+		defer close(left)
+		trial.send(ctx, firstTry, longTimeout)
+	}()
 	await(t, running, "the handler")
+
+	// If the response came before the client had left, the retry could get the same connection, and
+	// the cancellation would then close it.
 	leave()
+	await(t, left, "the client to leave")
 	if !s.framework.ignoresDisconnects {
 		await(t, trial.disconnected, "the server to see the disconnect")
 	}
