@@ -13,6 +13,7 @@ type Rules struct {
 	Ahead            []byte // the nodes' clock offsets in ticks; if nil, there are no tokens and time is unbounded
 	Ticks            byte   // how many ticks pass, if there are tokens
 	Start            bool   // the nodes begin empty
+	Reduced          bool   // holders do not renew and no reply is lost, which leaves far fewer states
 
 	NoWriteBack          bool // a token is handed out even if most nodes are behind it
 	NoLastFence          bool // releases and renewals carry no token
@@ -89,7 +90,7 @@ func (r *Rules) clientSteps(s state, c int, next emit) {
 			renewed.Nodes[i].Vote[c] = noReply
 		}
 		next(renewed, fmt.Sprintf("client %d has renewed, and repairs", c), "")
-	case k.Phase == holding:
+	case k.Phase == holding && !r.Reduced:
 		renews := s
 		renews.Clients[c].Phase = renewing
 		next(r.send(renews, c, extend), fmt.Sprintf("client %d renews", c), "")
@@ -207,7 +208,9 @@ func (r *Rules) deliver(s state, c, i int, next emit) {
 	awaitsGrant := k.Phase == acquiring && sent == acquire
 	awaitsRenewal := (k.Phase == renewing || k.Phase == sendingFence) && sent == extend
 	if awaitsGrant || awaitsRenewal {
-		next(s, action+", reply lost", "")
+		if !r.Reduced {
+			next(s, action+", reply lost", "")
+		}
 		n.Vote[c] = reply
 		action += [...]string{"", ": yes", ": no"}[reply]
 	}
