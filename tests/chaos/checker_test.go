@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -49,7 +48,7 @@ func (a *arena) check(r *scenario, recovered time.Duration) result {
 	if drift.Abs() > 2*time.Millisecond {
 		a.Logf("THIS HOST'S CLOCK WAS SET OR SLEWED: by %v in %v. Its servers end leases by it, and holders do not.", drift, time.Since(a.start))
 		if len(violations) > 0 {
-			a.Skipf("so this says nothing about the lock:\n%s", strings.Join(violations, "\n"))
+			a.Error("the violations below may come from that clock; run the test again on a steady one")
 		}
 	}
 	for _, text := range violations[:min(5, len(violations))] {

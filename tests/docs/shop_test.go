@@ -32,8 +32,12 @@ func TestShop_Behaves(t *testing.T) {
 
 	overlay := writeOverlay(t, "testdata/shop", files)
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-overlay", overlay, "-vet=off", "-count=1", "-timeout=3m", "-run", *shopRun, "./testdata/shop")
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		t.Fatalf("the shop's tests failed: %v\n%s", err, out)
+	}
+	if strings.Contains(string(out), "[no tests to run]") {
+		t.Errorf("-shop.run %q selects no test", *shopRun)
 	}
 }
 

@@ -42,7 +42,7 @@
 // Connections:
 //
 //   - A connection is dropped after a network error or READONLY, and PoolStats counts the idle ones,
-//     in PipelineStats too if that exists: TestStaleConnections.
+//     in PipelineStats too if that exists: TestStaleConnections, TestIdleConns_CountsEveryPool.
 //   - A failed dial has already been repeated, and is a net.OpError: TestNetwork_ConnectionRefused,
 //     TestCluster_DeadMasterIsDialedOnce.
 //   - Options.Dialer is always set, and connects without the pool: TestOutage_ServerIsDown.

@@ -9,7 +9,7 @@
 //     are repeated (node.go, release.go).
 //   - Nodes disagree about the next fencing token (fence.go).
 //
-// Package tests/model checks these rules exhaustively on a small model.
+// Package tests/model checks these rules on small models, and lists their sizes.
 //
 // The algorithm is described at
 // https://redis.io/docs/latest/develop/clients/patterns/distributed-locks/.
