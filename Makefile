@@ -72,16 +72,21 @@ FORMAT_HELP := awk -F ':.*\#\# ' '{ printf "  %-14s %s\n", $$1, $$2 }'
 test: ## Run the library's tests with the race detector; installs Redis, PostgreSQL and a C compiler if they are missing
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	$(MAKE) servers & go build work && wait $$!
-	$(MAKE) -k -j2 test-transport test-others
+	$(MAKE) -k -j2 test-transport test-recovery test-others
+	$(RUN_TESTS) $(OVERLOAD_TEST) -vet=off -count=1 ./tests/pglock
 
 # A process that gets no CPU for a second takes a healthy Redis for a dead one, and the tests of the
 # transport never accept that. So they run alone, or whatever runs beside them has a lower priority.
-# tests/outage starts first, so that it has ended before the overload tests of pglock need the CPU.
-.PHONY: test-transport test-others
+# tests/outage counts the requests that wait too long, so it comes next in order and in priority.
+# pglock's overload test needs more than one core to keep its leases, so it runs last and alone.
+OVERLOAD_TEST := TestOverload_CostsOnlyRequests
+.PHONY: test-transport test-recovery test-others
 test-transport:
 	go test -vet=off -count=1 ./core/internal/redisconn
+test-recovery: test-transport
+	nice -n 5 go test -vet=off -count=1 ./tests/outage
 test-others:
-	nice go test -p 6 -vet=off -count=1 ./tests/outage $$(echo "$(LIBRARY_PACKAGES)" | grep -v -e '/redisconn$$' -e '/tests/outage$$')
+	nice go test -p 6 -vet=off -count=1 -skip '^$(OVERLOAD_TEST)$$' $$(echo "$(LIBRARY_PACKAGES)" | grep -v -e '/redisconn$$' -e '/tests/outage$$')
 
 .PHONY: test-mariadb
 test-mariadb: export LATCHKIT_DATABASES := mariadb
