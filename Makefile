@@ -107,10 +107,11 @@ else
 endif
 
 # go test hides the output of a package that passes, including its reasons for skipping.
+# -timeout: tests/compat builds and runs every release, which can take 10 minutes on two cores.
 .PHONY: test-repo
 test-repo: servers ## Check the documentation, the compatibility with earlier releases, and that nothing is upgraded
 	internal/tools/install-extras.sh curl
-	go test -p 3 -vet=off -count=1 $(REPO_PACKAGES:%=./%)
+	go test -p 3 -vet=off -count=1 -timeout 30m $(REPO_PACKAGES:%=./%)
 	@git cat-file -e '95b3d6e^{commit}' 2>/dev/null || \
 		echo 'SKIPPED: tests/compat needs the git history; use a full clone, or run git fetch --unshallow' >&2
 
