@@ -278,5 +278,5 @@ sim: ## Run the engine under faults in simulated time for SIM (1m); SEED repeats
 	$(RUN_TESTS) TestSimulation ./core/internal/sim -count=1 -timeout 0 -v -sim.from 0 -sim.for $(SIM) -sim.seed "$(SEED)"
 
 .PHONY: mutants
-mutants: ## Check that the simulation finds deliberate bugs; ONLY=words selects by name
-	$(RUN_TESTS) 'TestMutantsAreFound/.*$(if $(ONLY),($(subst $(SPACE),_,$(ONLY))).*)' ./core/internal/sim -count=1 -timeout 0 -v -sim.mutants
+mutants: servers ## Check that the tests find deliberate bugs; ONLY=words selects by name, and ONLY=pglock: an area
+	$(RUN_TESTS) 'TestMutantsAreFound/.*$(if $(ONLY),($(subst $(SPACE),_,$(ONLY))).*)' ./tests/mutants -count=1 -timeout 0 -v -mutants.run

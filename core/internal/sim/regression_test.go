@@ -15,7 +15,7 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 )
 
-// These are faults that the simulation found and that a short script reproduces. The others are mutants.
+// These are faults that the simulation found and that a short script reproduces. The others are in tests/mutants.
 
 // scenario is a server, 1 ms from its processes, for tests that script one fault.
 type scenario struct {
