@@ -33,10 +33,13 @@ const (
 
 	// emptyPagesRelease has the same formats too. It pads pglock's table with empty pages.
 	emptyPagesRelease = "f1d1ab47ac13e0d00e383d6663db49a9de5e41d9"
+
+	// paddingRowsRelease has the same formats too. It pads that table with rows that stay.
+	paddingRowsRelease = "6563f62437b2c1fbd3f0dc4379096f19a607d65f"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
