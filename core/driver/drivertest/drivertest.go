@@ -71,6 +71,33 @@ func (s *suite) limited(name string, limit int) driver.Hold {
 	return h
 }
 
+// inEachMode returns a hold for each lock mode that the backend supports, each on its own key.
+func (s *suite) inEachMode(name string) []driver.Hold {
+	s.Helper()
+	holds := []driver.Hold{s.hold("exclusive, " + name)}
+	for _, h := range []driver.Hold{s.shared("shared, " + name), s.limited("limited, "+name, 3)} {
+		if s.unsupported(h) == nil {
+			holds = append(holds, h)
+		}
+	}
+	return holds
+}
+
+func withNewOwner(h driver.Hold) driver.Hold {
+	h.Owner, h.Fence = random(16), 0
+	return h
+}
+
+// beside returns a hold that can be granted while h is held: another reader, another permit, or a
+// hold that joins h.
+func beside(h driver.Hold, ttl time.Duration) driver.Hold {
+	other := withTTL(withNewOwner(h), ttl)
+	if h.Kind == driver.Exclusive {
+		other.Join, other.Fence = h.Owner, h.Fence
+	}
+	return other
+}
+
 // waiting returns h with a ticket for the wait queue.
 func waiting(h driver.Hold) driver.Hold {
 	h.Turn = driver.NewTurn(random(8), h)
@@ -134,6 +161,17 @@ func (s *suite) acquire(h driver.Hold) driver.Grant {
 		s.Fatalf("acquire %s: %v", driver.Quote(h.Key.Name), err)
 	}
 	return grant
+}
+
+// acquireIfSupported acquires h, and reports false if the backend does not support such holds.
+func (s *suite) acquireIfSupported(h driver.Hold) bool {
+	s.Helper()
+	_, err := s.try(h)
+	if errors.Is(err, driver.ErrInvalidOption) {
+		return false
+	}
+	s.want(err, nil)
+	return true
 }
 
 // held acquires an exclusive hold by a new owner.

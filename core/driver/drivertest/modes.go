@@ -82,19 +82,27 @@ func kindsExclude(s *suite) {
 }
 
 func ownDeadlines(s *suite) {
-	for _, kind := range []func(name string) driver.Hold{s.shared, func(name string) driver.Hold { return s.limited(name, 2) }} {
-		s.needs(kind("k"))
-		stays, crashed := kind("k"), withTTL(kind("k"), short)
-		s.acquire(stays)
-		s.acquire(crashed)
-		time.Sleep(short * 3 / 2)
+	s.needs(s.shared("k"))
+	var pairs [][2]driver.Hold
+	for _, stays := range s.inEachMode("k") {
+		if stays.Kind != driver.Exclusive {
+			crashed := beside(stays, short)
+			s.acquire(stays)
+			s.acquire(crashed)
+			pairs = append(pairs, [2]driver.Hold{stays, crashed})
+		}
+	}
+
+	time.Sleep(short * 3 / 2)
+	for _, pair := range pairs {
+		stays, crashed := pair[0], pair[1]
 		s.want(s.extend(crashed), driver.ErrTaken)
 		s.want(s.extend(stays), nil)
-		if busy := s.refused(s.hold("k")); busy.RetryAfter <= long/2 {
+		if busy := s.refused(s.hold(stays.Key.Name)); busy.RetryAfter <= long/2 {
 			s.Errorf("beside a holder with %v left, the refusal says %v", long, busy.RetryAfter)
 		}
 		s.release(stays)
-		s.release(s.held("k"))
+		s.release(s.held(stays.Key.Name))
 	}
 }
 

@@ -21,9 +21,14 @@ var tests = []struct {
 	{"Acquire_Expires", expires},
 	{"ExtendNeverShortens", extendNeverShortens},
 	{"ExtendCreatesNothing", extendCreatesNothing},
+	{"Hold_LastsItsTTL", lastsItsTTL},
+	{"Hold_MixedTTLs", mixedTTLs},
+	{"OnlyTheOwnerReleasesOrExtends", onlyOwner},
 	{"Release_Late", lateRelease},
 	{"Release_Completed", completed},
 	{"Release_CompletedAfterLoss", completedLate},
+	{"Result_BelongsToTheNextHolder", nextHolder},
+	{"Result_KeepsItsFingerprint", resultKeepsFingerprint},
 	{"FencesExceedWhatWasReported", reportedFences},
 	{"Acquire_Contended", contendedAcquire},
 	{"AnyBytesAreAKey", anyBytes},
@@ -77,6 +82,7 @@ func refusalDescribesHolder(s *suite) {
 
 func expires(s *suite) {
 	first, second := withTTL(s.hold("k"), short), s.hold("k")
+	first.Fingerprint, second.Fingerprint = "first", "second"
 	began := time.Now()
 	s.acquire(first)
 	s.pollUntilGranted(second)
@@ -85,7 +91,9 @@ func expires(s *suite) {
 	}
 	s.want(s.extend(first), driver.ErrTaken)
 	s.want(s.end(first, driver.After{}), driver.ErrTaken)
-	s.refused(s.hold("k"))
+	if busy := s.refused(s.hold("k")); busy.Fingerprint != second.Fingerprint {
+		s.Errorf("the refusal has the fingerprint %q, want %q", busy.Fingerprint, second.Fingerprint)
+	}
 	s.release(second)
 }
 
