@@ -176,7 +176,7 @@ func TestPlainRelease_ThenFailover(t *testing.T) {
 		server.Primary.Kill()
 		must(t, server.Standby.Restart())
 		promoted := db.at(server.Standby.Socket())
-		promoted.exec(`SELECT pg_promote()`)
+		must(t, server.Standby.Promote())
 		testwait.Until(t, "the promotion", func() bool { return promoted.queryText(`SELECT pg_is_in_recovery()::text`) == "false" })
 
 		if promoted.queryText(`SELECT holders::text FROM latchkit_locks WHERE key = 'released'`) == "{}" {

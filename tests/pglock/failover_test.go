@@ -89,7 +89,7 @@ func checkPromotion(t *testing.T, db *database, primary, standby *sqltest.Server
 		t.Errorf("Extend without a primary returned %v, want ErrUnavailable", err)
 	}
 	promoted := db.at(standby.Socket())
-	promoted.exec(`SELECT pg_promote()`)
+	must(t, standby.Promote())
 	address.redirect(standby.Socket())
 
 	other := promoted.engine()

@@ -43,7 +43,9 @@ func TestStartDistantPostgres(t *testing.T) {
 	if err := d.Standby.Restart(); err != nil {
 		t.Fatal(err)
 	}
-	run(d.Standby.Socket(), `SELECT pg_promote()`)
+	if err := d.Standby.Promote(); err != nil {
+		t.Fatal(err)
+	}
 	run(d.Standby.Socket(), `INSERT INTO t VALUES ('new')`)
 	if words, _ := run(d.Standby.Socket(), `SELECT string_agg(word, ' ' ORDER BY word) FROM t`); words != "new saved" {
 		t.Errorf("the promoted standby has the rows %q, want %q", words, "new saved")

@@ -50,7 +50,7 @@ func startPostgres(opts PostgresOptions, settings ...string) (*Server, error) {
 }
 
 // StartPostgresStandby starts a read-only copy of primary, which must have no TCP port. It is
-// asynchronous until the primary sets synchronous_standby_names, and pg_promote() promotes it.
+// asynchronous until the primary sets synchronous_standby_names, and [Server.Promote] promotes it.
 func StartPostgresStandby(primary *Server) (*Server, error) { return startPostgresStandby(primary) }
 
 func startPostgresStandby(primary *Server, settings ...string) (*Server, error) {
@@ -62,6 +62,14 @@ func startPostgresStandby(primary *Server, settings ...string) (*Server, error) 
 
 	return s.firstStart(s.run(filepath.Join(programs, "pg_basebackup"), "-D", s.postgresData(), "-h", primary.dir, "-U", "postgres",
 		"--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"))
+}
+
+// Promote turns a PostgreSQL standby into a primary, and returns once it accepts writes.
+//
+// SELECT pg_promote() will not do, because it holds a snapshot while the standby replays the rest of
+// its log. If that removes old row versions, the server cancels the query (SQLSTATE 40001).
+func (s *Server) Promote() error {
+	return s.run(filepath.Join(filepath.Dir(s.argv[0]), "pg_ctl"), "promote", "--wait", "-D", s.postgresData())
 }
 
 // newPostgres returns a PostgreSQL that has no data yet, and the folder of its programs. Each
