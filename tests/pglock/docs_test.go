@@ -12,6 +12,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -146,7 +147,8 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 
 	type credentials struct{ user, password string }
 	var current atomic.Pointer[credentials]
-	locks, err := newLocksWithCredentials(*config, func(context.Context) (string, string, error) {
+	locks, err := newLocksWithCredentials(*config, func(ctx context.Context) (string, string, error) {
+		labelWorker(ctx, t)
 		if c := current.Load(); c != nil {
 			return c.user, c.password, nil
 		}
@@ -163,6 +165,7 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 	db.issueRole(user)
 	for _, password := range []string{"first", "second"} {
 		current.Store(&credentials{user, password})
+		awaitWorkers(t)
 		db.exec("ALTER ROLE " + user + " PASSWORD '" + password + "'")
 		db.exec(`SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity WHERE usename = $1`, user)
 		must(t, acquire(t, locks, password, core.WithWait(time.Minute)).Release(t.Context()))
@@ -173,7 +176,9 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 	defer leader.Release(t.Context())
 	for _, next := range []string{"second_role", "third_role"} {
 		db.issueRole(next)
-		db.revokeRole(current.Swap(&credentials{user: next}).user)
+		old := current.Swap(&credentials{user: next}).user
+		awaitWorkers(t)
+		db.revokeRole(old)
 
 		inParallel(t, 8, func(i int) error {
 			return core.Do(t.Context(), locks, fmt.Sprint("order:", i), func(context.Context) error { return nil })
@@ -182,8 +187,31 @@ func TestPage_PasswordThatExpires(t *testing.T) {
 	}
 
 	// Open connections outlast a failure to fetch the credentials.
+	awaitWorkers(t)
 	current.Store(nil)
 	must(t, leader.Extend(t.Context(), time.Minute))
+}
+
+// labelWorker marks the calling goroutine, so that awaitWorkers can tell it from those of other tests.
+func labelWorker(ctx context.Context, t *testing.T) {
+	pprof.SetGoroutineLabels(pprof.WithLabels(ctx, pprof.Labels("worker", t.Name())))
+}
+
+// awaitWorkers waits until the marked goroutines of pglock have ended, which leaves their connections
+// open and idle. It stands for the minute for which the page keeps old credentials valid.
+//
+// A worker can still be connecting after another has served its call. It would then serve later calls
+// with the credentials that it has already fetched.
+func awaitWorkers(t *testing.T) {
+	t.Helper()
+	isWorker := func(stack string) bool {
+		return strings.Contains(stack, fmt.Sprintf(`"worker":%q`, t.Name())) && strings.Contains(stack, "latchkit/pglock.")
+	}
+	testwait.Until(t, "the end of the backend's workers", func() bool {
+		var stacks strings.Builder
+		must(t, pprof.Lookup("goroutine").WriteTo(&stacks, 1))
+		return !slices.ContainsFunc(strings.Split(stacks.String(), "\n\n"), isWorker)
+	})
 }
 
 // issueRole creates a role that may use the table.
