@@ -48,9 +48,12 @@ func mixedTTLs(s *suite) {
 		{"expired", leaveToExpire},
 		{"beside a shorter hold", addShorterHold},
 		{"beside a longer hold", addLongerHold},
+		{"extended past another hold", extendPastAnotherHold},
 		{"after another hold has ended", releaseOneOfThree},
 		{"beside a shorter completion", completeBesideLongerHold},
 		{"completed beside a shorter hold", completeBesideShorterHold},
+		{"completed for longer than any hold", completeForLonger},
+		{"completed twice", completeTwice},
 	}
 
 	var checks []func()
@@ -80,11 +83,9 @@ func extendByLess(s *suite, h driver.Hold) (check func()) {
 func extendByMore(s *suite, h driver.Hold) (check func()) {
 	began := time.Now()
 	s.acquire(withTTL(h, short))
-	err := s.extend(h)
-	if isTooLate(err, began) {
+	if !s.wasInTime(s.extend(h), began) {
 		return nil
 	}
-	s.want(err, nil)
 	return func() { s.wantHeld(h) }
 }
 
@@ -128,15 +129,24 @@ func addShorterHold(s *suite, h driver.Hold) (check func()) {
 }
 
 func addLongerHold(s *suite, h driver.Hold) (check func()) {
-	began := time.Now()
-	h.Fence = s.acquire(withTTL(h, short)).Fence
-	second := beside(h, long)
-	_, err := s.try(second)
-	if errors.Is(err, driver.ErrInvalidOption) || isTooLate(err, began) {
+	second, ok := s.acquireShortAndAnother(h, long)
+	if !ok {
 		return nil
 	}
-	s.want(err, nil)
 	return func() { s.wantHeld(second) }
+}
+
+func extendPastAnotherHold(s *suite, h driver.Hold) (check func()) {
+	began := time.Now()
+	second, ok := s.acquireShortAndAnother(h, short)
+	if !ok || !s.wasInTime(s.extend(h), began) {
+		return nil
+	}
+
+	return func() {
+		s.wantLost(second, driver.ErrTaken)
+		s.wantHeld(h)
+	}
 }
 
 // releaseOneOfThree ends the hold that would expire last, so that the key needs a new deadline.
@@ -164,15 +174,57 @@ func completeBesideLongerHold(s *suite, h driver.Hold) (check func()) {
 func completeBesideShorterHold(s *suite, h driver.Hold) (check func()) {
 	h.Fingerprint = "print"
 	h.Fence = s.acquire(h).Fence
-	if !s.acquireIfSupported(beside(h, short)) {
+	second := beside(h, short)
+	if !s.acquireIfSupported(second) {
 		return nil
 	}
 	s.want(s.end(h, driver.After{Keep: long, Result: []byte("result")}), nil)
+	if second.Join != "" {
+		_, _ = s.try(beside(second, short)) // granted or not, it must leave the completion alone
+	}
 	return func() { s.wantCompleted(h, []byte("result")) }
 }
 
-// isTooLate reports whether a call failed because a short hold had already expired, as it may on a
-// busy machine.
-func isTooLate(err error, acquired time.Time) bool {
-	return errors.Is(err, driver.ErrLost) && time.Since(acquired) >= short*9/10
+func completeForLonger(s *suite, h driver.Hold) (check func()) {
+	began := time.Now()
+	_, ok := s.acquireShortAndAnother(h, short+short/10)
+	if !ok || !s.wasInTime(s.end(h, driver.After{Keep: long}), began) {
+		return nil
+	}
+	return func() { s.wantCompleted(h, nil) }
+}
+
+func completeTwice(s *suite, h driver.Hold) (check func()) {
+	if h.Kind == driver.Exclusive { // a joined hold never completes the key
+		return nil
+	}
+
+	second := beside(h, long)
+	s.acquire(h)
+	s.acquire(second)
+	s.want(s.end(h, driver.After{Keep: long}), nil)
+	s.want(s.end(second, driver.After{Keep: short}), nil)
+	return func() { s.wantCompleted(h, nil) }
+}
+
+// acquireShortAndAnother acquires h with a short TTL, and a second hold beside it. It reports false
+// if the backend does not support that, or if h expired before it could be joined.
+func (s *suite) acquireShortAndAnother(h driver.Hold, ttl time.Duration) (second driver.Hold, ok bool) {
+	s.Helper()
+	began := time.Now()
+	h.Fence = s.acquire(withTTL(h, short)).Fence
+	second = beside(h, ttl)
+	_, err := s.try(second)
+	return second, !errors.Is(err, driver.ErrInvalidOption) && s.wasInTime(err, began)
+}
+
+// wasInTime reports whether a call that needs a short hold has succeeded. The call may fail only
+// because the hold has expired, as it can on a busy machine.
+func (s *suite) wasInTime(err error, acquired time.Time) bool {
+	s.Helper()
+	if errors.Is(err, driver.ErrLost) && time.Since(acquired) >= short*9/10 {
+		return false
+	}
+	s.want(err, nil)
+	return true
 }

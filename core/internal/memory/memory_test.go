@@ -1,6 +1,7 @@
 package memory_test
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"strings"
@@ -15,6 +16,26 @@ import (
 
 func TestConformance(t *testing.T) {
 	drivertest.Run(t, func(*testing.T) driver.Backend { return memory.New() })
+}
+
+func TestAcquire_RetryLastsItsTTL(t *testing.T) {
+	for _, kind := range []driver.Kind{driver.Exclusive, driver.Shared, driver.Limited} {
+		synctest.Test(t, func(t *testing.T) {
+			store := memory.New()
+			h := driver.Hold{Key: driver.Key{Name: "k"}, Owner: "holder", Kind: kind, Limit: 1, TTL: time.Minute}
+			for range 2 {
+				if _, err := store.Acquire(t.Context(), h); err != nil {
+					t.Fatal(err)
+				}
+				time.Sleep(h.TTL - time.Nanosecond)
+			}
+
+			other := driver.Hold{Key: h.Key, Owner: "other", TTL: time.Minute}
+			if _, err := store.Acquire(t.Context(), other); !errors.Is(err, driver.ErrNotAcquired) {
+				t.Errorf("%v: within the TTL another owner got %v, want ErrNotAcquired", kind, err)
+			}
+		})
+	}
 }
 
 func TestStore_FreesExpiredLocks(t *testing.T) {

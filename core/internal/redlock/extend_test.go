@@ -102,3 +102,15 @@ func TestExtend_RepairsAfterRivalRollsBack(t *testing.T) {
 		}
 	})
 }
+
+// A longer hold would outlast the quarantine of the nodes that lose it.
+func TestExtend_BeyondMaxTTL(t *testing.T) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, _ []*node) {
+		h := hold("k")
+		mustAcquire(t, r, &h)
+		h.TTL = DefaultMaxTTL + time.Millisecond
+		if _, err := r.Extend(t.Context(), h); !errors.Is(err, driver.ErrInvalidOption) {
+			t.Errorf("Extend by %v returned %v, want ErrInvalidOption", h.TTL, err)
+		}
+	})
+}

@@ -82,3 +82,28 @@ func TestRelease_ShortTTLDoesNotShortenTimeout(t *testing.T) {
 		time.Sleep(time.Second)
 	})
 }
+
+// The retries at nodes that did not reply must not store a result that the majority has rejected.
+func TestRelease_LostHolderStoresNoResult(t *testing.T) {
+	onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
+		h := hold("k")
+		mustAcquire(t, r, &h)
+		time.Sleep(h.TTL)
+
+		nodes[0].stop()
+		if _, err := r.Release(t.Context(), h, driver.After{Keep: time.Hour, Result: []byte("result")}); !errors.Is(err, driver.ErrGone) {
+			t.Errorf("the completion returned %v, want ErrGone", err)
+		}
+		time.Sleep(2 * driver.TripLimit)
+		nodes[0].resume()
+		time.Sleep(2 * maxRetryBackoff)
+
+		for _, n := range nodes[3:] {
+			n.stop()
+			defer n.resume()
+		}
+		if err := attempt(r); err != nil {
+			t.Errorf("the next Acquire returned %v, want the lock", err)
+		}
+	})
+}
