@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 	"github.com/latchkit/latchkit/internal/admit/web/internal/response"
 )
 
@@ -41,7 +42,7 @@ func HasTimedOutWithin(framework string, w http.ResponseWriter, r *http.Request)
 // middleware of the framework with the given import path, and otherwise nil. The context of r may end
 // earlier or later, because other middlewares may have replaced it.
 func TimeoutWithin(framework string, w http.ResponseWriter, r *http.Request) context.Context {
-	for ; w != nil; w = response.Unwrap(w) {
+	for depth := 0; w != nil && depth < reqbody.MaxWrappers; w, depth = response.Unwrap(w), depth+1 {
 		// net/http exports neither the type nor its fields.
 		if reflect.TypeOf(w).String() != "*http.timeoutWriter" {
 			continue

@@ -46,13 +46,13 @@ type lenientReader interface {
 // res. The caller must release res when the request has finished waiting, also after an error.
 //
 // It returns [admit.ErrNoKey] for a request whose handler runs without a lock.
-func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x RequestReader, res *reqbody.Reservation) (admit.Request, error) {
+func (s *Settings) readRequest(connection http.ResponseWriter, r *http.Request, x RequestReader, res *reqbody.Reservation) (admit.Request, error) {
 	if r.Body == nil || r.Body == http.NoBody {
 		return s.identify(r, x, func() {})
 	}
 
 	// A user's function may replace or wrap r.Body, so the scope is renewed after each has run.
-	enterScope := func() { reqbody.EnterScope(w, r, s.MaxBody) }
+	enterScope := func() { reqbody.EnterScope(connection, r, s.MaxBody) }
 	defer reqbody.LeaveScope(r)
 
 	request, err := s.identify(r, x, enterScope)
@@ -65,7 +65,7 @@ func (s *Settings) readRequest(w http.ResponseWriter, r *http.Request, x Request
 
 	request.OverBudget = !res.Count(r)
 	if staysUnread := s.Replay > 0 && s.Fingerprint == NoFingerprint; !staysUnread {
-		err = reqbody.Prefetch(w, r, s.MaxBody, res)
+		err = reqbody.Prefetch(connection, r, s.MaxBody, res)
 	}
 	return request, err
 }

@@ -46,7 +46,7 @@ func discardBeforeReplay(w http.ResponseWriter, r *http.Request, x Exchange, rej
 
 	if discarder, ok := x.(bodyDiscarder); ok {
 		discarder.DiscardBody()
-	} else {
+	} else if !admit.HasRequestEnded(r.Context()) { // otherwise w may already serve another request
 		reqbody.Discard(w, r)
 	}
 }

@@ -85,7 +85,9 @@ type Exchange interface {
 // Serve runs the handler of x under the lock. If it returns a Rejection, the adapter still has to
 // respond; see [Settings.WriteReplay] and httplock.RefusalOf.
 func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *admit.Rejection {
-	// Read the route first: after a slow body a pooled context may serve another request.
+	// Read these first: after a slow body, key function or wait, a pooled context and its writer may
+	// serve another request.
+	connection := reqbody.FindConnection(w)
 	var route string
 	if s.PerRoute || s.HasCooldown() {
 		route = x.Route()
@@ -94,7 +96,7 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 	var res reqbody.Reservation
 	defer res.Release()
 
-	request, err := s.readRequest(w, r, x, &res)
+	request, err := s.readRequest(connection, r, x, &res)
 	if err == nil && request.Key != "" {
 		request.Operation, err = s.operation(r, route)
 	}
@@ -112,7 +114,7 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 		discardBeforeReplay(w, r, x, rejection)
 		return rejection
 	}
-	return s.serveAdmitted(w, r, x, admission)
+	return s.serveAdmitted(w, connection, r, x, admission)
 }
 
 // serveAdmitted runs the handler and releases the admission.
@@ -120,7 +122,7 @@ func (s *Settings) Serve(w http.ResponseWriter, r *http.Request, x Exchange) *ad
 // A value that Serve finds for each request, such as the time spent in Enter, can reach Attach only in
 // the context. Wrap ctx with context.WithValue if the option needs it, and export a function that
 // reads the value from r.Context().
-func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Exchange, admission *admit.Admission) *admit.Rejection {
+func (s *Settings) serveAdmitted(w, connection http.ResponseWriter, r *http.Request, x Exchange, admission *admit.Admission) *admit.Rejection {
 	ctx := admission.Context()
 	rec := response.Record(w, r, s.Detaches())
 	if s.Replay > 0 && s.MaxReplay > 0 {
@@ -133,7 +135,7 @@ func (s *Settings) serveAdmitted(w http.ResponseWriter, r *http.Request, x Excha
 	if ctx != r.Context() {
 		var done func()
 		inner = r.WithContext(ctx)
-		inner.Body, done = reqbody.LimitReadRate(w, r)
+		inner.Body, done = reqbody.LimitReadRate(connection, r)
 		defer done()
 	}
 

@@ -282,6 +282,11 @@ func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handle
 	replayed := route
 	replayed.Path, replayed.Options.Replay = "/replay/:order", keep
 	server.Handler = outerBodyReader(h.mount(t, route, replayed))
+	return clientInBubble(t, server)
+}
+
+// clientInBubble runs server in the test's synctest bubble, and returns a client for its Protocols.
+func clientInBubble(t *testing.T, server *http.Server) *http.Client {
 	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 	go func() { _ = server.Serve(listener) }()
 	transport := &http.Transport{Protocols: server.Protocols, ExpectContinueTimeout: time.Hour,

@@ -38,6 +38,9 @@ func (a Idempotency[K, O, M]) RunUploads(t *testing.T) {
 		t.Run("behind a status logger", a.testUploadBehindLogger)
 		t.Run("behind a writer that hides the connection", a.testUploadBehindOpaqueWriter)
 		t.Run("behind a pooled writer", a.testUploadBehindPooledWriter)
+		t.Run("the writer is reused during the read", a.testStalledUploadDropsOnlyItself)
+		t.Run("the writer is reused before the read", a.testWriterIsReusedBeforeTheRead)
+		t.Run("the HTTP2 request has ended", a.testUploadOutlastsHTTP2Request)
 	}
 }
 

@@ -111,9 +111,9 @@ func (scope *bodyScope) buffer(r *http.Request) error {
 
 	slot := bodySlot(r)
 	original, source := *slot, *slot
-	if scope.writer != nil {
+	if scope.connection != nil {
 		var done func()
-		source, done = limitReadRate(scope.writer, r, maxReadCredit)
+		source, done = limitReadRate(scope.connection, r, maxReadCredit)
 		defer done()
 	}
 

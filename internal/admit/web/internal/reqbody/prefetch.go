@@ -14,12 +14,12 @@ import (
 //
 // It returns an error only if the body timed out. After any other problem, such as a full budget,
 // the handler reads the body, or gets the read error, as it would without the lock.
-func Prefetch(w http.ResponseWriter, r *http.Request, limit int64, res *Reservation) error {
+func Prefetch(connection http.ResponseWriter, r *http.Request, limit int64, res *Reservation) error {
 	if r.Body == nil || given(r) != nil { // before EnterScope, which allocates
 		return nil
 	}
 
-	EnterScope(w, r, limit)
+	EnterScope(connection, r, limit)
 	defer LeaveScope(r)
 	scope := scopeOf(r)
 

@@ -9,19 +9,19 @@ import (
 // to the key functions, which get only the request.
 type bodyScope struct {
 	io.ReadCloser
-	limit  int64
-	writer http.ResponseWriter // for read deadlines; nil outside a middleware
+	limit      int64
+	connection http.ResponseWriter // see FindConnection; nil outside a middleware
 }
 
 // defaultScope applies when a program calls a key function itself.
 var defaultScope = &bodyScope{limit: DefaultLimit}
 
-// EnterScope makes limit the size limit of the body of r, and applies the minimum read rate to the
-// connection of w while the body is buffered. That lasts until r.Body is replaced or wrapped. The
+// EnterScope makes limit the size limit of the body of r, and applies the minimum read rate to
+// connection while the body is buffered. That lasts until r.Body is replaced or wrapped. The
 // caller must call [LeaveScope] before the handler runs.
-func EnterScope(w http.ResponseWriter, r *http.Request, limit int64) {
+func EnterScope(connection http.ResponseWriter, r *http.Request, limit int64) {
 	if r.Body != nil {
-		r.Body = &bodyScope{ReadCloser: *bodySlot(r), limit: limit, writer: w}
+		r.Body = &bodyScope{ReadCloser: *bodySlot(r), limit: limit, connection: connection}
 	}
 }
 

@@ -18,16 +18,17 @@ const (
 )
 
 // LimitReadRate returns r's body with a minimum read rate, so that a client cannot hold a lock or a
-// buffer by sending slowly. The caller must call done before it returns to the server.
+// buffer by sending slowly. connection is the result of [FindConnection]. The caller must call done
+// before it returns to the server.
 //
 // The body is returned as it is if it is already buffered, or if the server has a ReadTimeout. A
 // negative ReadTimeout turns the limit off.
-func LimitReadRate(w http.ResponseWriter, r *http.Request) (body io.ReadCloser, done func()) {
-	return limitReadRate(w, r, initialReadCredit)
+func LimitReadRate(connection http.ResponseWriter, r *http.Request) (body io.ReadCloser, done func()) {
+	return limitReadRate(connection, r, initialReadCredit)
 }
 
 // limitReadRate is [LimitReadRate] for a client that starts with the given credit.
-func limitReadRate(w http.ResponseWriter, r *http.Request, credit time.Duration) (body io.ReadCloser, done func()) {
+func limitReadRate(connection http.ResponseWriter, r *http.Request, credit time.Duration) (body io.ReadCloser, done func()) {
 	isOnConnection := r.Body != nil && r.Body != http.NoBody && given(r) == nil
 	if !isOnConnection {
 		return r.Body, func() {}
@@ -36,14 +37,15 @@ func limitReadRate(w http.ResponseWriter, r *http.Request, credit time.Duration)
 		return r.Body, func() {}
 	}
 
-	limited := &minRateBody{ReadCloser: r.Body, connection: http.NewResponseController(w), credit: credit}
+	limited := &minRateBody{ReadCloser: r.Body, credit: credit}
+	limited.connection, _ = connection.(readDeadliner)
 	return limited, limited.finish
 }
 
 // minRateBody is a request body whose reads fail once the client is too slow.
 type minRateBody struct {
 	io.ReadCloser
-	connection *http.ResponseController
+	connection readDeadliner // nil if the writer has no deadlines
 	credit     time.Duration // how much longer the client may keep a reader waiting
 
 	mu           sync.Mutex
@@ -72,7 +74,7 @@ func (b *minRateBody) Read(p []byte) (int, error) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		if !b.finished {
-			_ = b.connection.SetReadDeadline(began)
+			b.setReadDeadline(began)
 		}
 	})
 	defer func() {
@@ -99,7 +101,16 @@ func (b *minRateBody) finish() {
 	b.finished = true
 	if !b.readDeadline.IsZero() {
 		// The server waits for the read in progress, and then sets a deadline of its own.
-		_ = b.connection.SetReadDeadline(b.readDeadline)
+		b.setReadDeadline(b.readDeadline)
+	}
+}
+
+// setReadDeadline ignores a panic, which on the timer's goroutine would end the process. An HTTP/2
+// writer panics once its request has ended, and a timeout middleware can end it at any moment.
+func (b *minRateBody) setReadDeadline(deadline time.Time) {
+	defer func() { _ = recover() }()
+	if b.connection != nil {
+		_ = b.connection.SetReadDeadline(deadline)
 	}
 }
 
