@@ -95,7 +95,7 @@ func (r *Refusal) MarshalJSON() ([]byte, error) {
 }
 
 // handlerGuard rejects requests on behalf of handlers. They share it, and so the rate of its log.
-var handlerGuard admit.Guard
+var handlerGuard = admit.Guard{ForHandlers: true}
 
 // RefusalOf returns the response that the middleware would give for err. It is for handlers that use
 // the core API or package sqllock, and ctx is the request's context. It logs outages, programming

@@ -2,6 +2,7 @@ package httplock_test
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net/http"
@@ -12,6 +13,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 	"github.com/latchkit/latchkit/httplock"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 func TestRejection_RefusalOf(t *testing.T) {
@@ -102,5 +104,28 @@ func TestRejection_RefusalOfAgreesWithTheMiddleware(t *testing.T) {
 		if direct.Code != c.want || middleware.Code != c.want {
 			t.Errorf("%s: RefusalOf gives %s and the middleware %s, want %d", name, direct.Body, middleware.Body, c.want)
 		}
+	}
+}
+
+// All handlers of a process share the rate of the log, so the tables' names are new in each run.
+func TestRejection_RefusalOfLogsEachError(t *testing.T) {
+	log := logtest.Capture(t)
+	tables := []string{"orders_" + rand.Text(), "refunds_" + rand.Text()}
+	for range 3 {
+		for _, table := range tables {
+			httplock.RefusalOf(t.Context(), fmt.Errorf(`null value in column "id" of relation %q violates not-null constraint`, table))
+		}
+	}
+
+	for _, table := range tables {
+		if lines := strings.Count(log.String(), table); lines != 1 {
+			t.Errorf("%d lines name %s, want 1:\n%s", lines, table, log)
+		}
+	}
+}
+
+func TestRejection_RefusalOfNil(t *testing.T) {
+	if got := httplock.RefusalOf(t.Context(), nil); got.Status != http.StatusInternalServerError {
+		t.Errorf("RefusalOf(nil) = %v, want 500", got)
 	}
 }

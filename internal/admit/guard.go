@@ -38,6 +38,8 @@ type Guard struct {
 	RetryAfter time.Duration
 	// RefuseDegraded rejects requests whose lock only a fallback could grant.
 	RefuseDegraded bool
+	// ForHandlers is set if the errors given to Refuse are a handler's own, and may be nil.
+	ForHandlers bool
 
 	failedOpen *logThrottle // nil without EnableFailOpen
 	keyErrors  logThrottle  // of the user's own key functions

@@ -3,6 +3,7 @@ package admit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"regexp"
 	"time"
@@ -14,7 +15,7 @@ const maxMistakes = 256
 // logMisuse logs a programming or configuration error. Each mistake has its own rate, because many
 // routes can share a Guard, and the mistake of one must not hide that of another.
 func (g *Guard) logMisuse(ctx context.Context, err error) {
-	if n := g.throttleFor(mistakeOf(err)).count(time.Now()); n > 0 {
+	if n := g.throttleFor(g.mistakeOf(err)).count(time.Now()); n > 0 {
 		slog.ErrorContext(ctx, "latchkit: request refused because of a programming or configuration error",
 			"requests", n, "error", err)
 	}
@@ -24,10 +25,11 @@ func (g *Guard) logMisuse(ctx context.Context, err error) {
 var quotedValue = regexp.MustCompile(`"(\\.|[^"\\])*"`)
 
 // mistakeOf returns the text of err without the request's key, which the errors of core and sqllock
-// quote. A KeyError has no key, and quotes the route or the field instead.
-func mistakeOf(err error) string {
-	if errors.As(err, new(*KeyError)) {
-		return err.Error()
+// quote. A KeyError has no key, and quotes the route or the field instead. In a handler's error the
+// quoted text may be what matters, such as the name of a table.
+func (g *Guard) mistakeOf(err error) string {
+	if g.ForHandlers || errors.As(err, new(*KeyError)) {
+		return fmt.Sprint(err)
 	}
 	return quotedValue.ReplaceAllString(err.Error(), "")
 }
