@@ -12,7 +12,7 @@ const logTimeout = time.Second
 // written. If the logger blocks, Log returns after a second and leaves the line to a goroutine, so
 // use it only for lines whose rate is bounded.
 func (g *Guard) Log(write func(*slog.Logger)) {
-	awaitLogger(func() { g.Call("logger", func() { write(g.Logger) }) })
+	awaitLogger(func() { g.Call("logger", func() { write(g.logger()) }) })
 }
 
 // awaitLogger runs write on a new goroutine, and waits for it for at most logTimeout.

@@ -3,6 +3,7 @@
 package usercode
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
@@ -16,7 +17,7 @@ const logInterval = time.Second
 
 // Guard recovers and logs panics. It is safe for concurrent use.
 type Guard struct {
-	Logger *slog.Logger // must not be nil
+	Logger *slog.Logger // nil means slog.Default
 
 	loggedAt atomic.Int64 // Unix nanoseconds
 }
@@ -34,6 +35,8 @@ func (g *Guard) Call(name string, fn func()) (ok bool) {
 	return true
 }
 
+func (g *Guard) logger() *slog.Logger { return cmp.Or(g.Logger, slog.Default()) }
+
 func (g *Guard) logPanic(name string, value any) {
 	now, last := time.Now().UnixNano(), g.loggedAt.Load()
 	if now-last < int64(logInterval) || !g.loggedAt.CompareAndSwap(last, now) {
@@ -44,7 +47,7 @@ func (g *Guard) logPanic(name string, value any) {
 	awaitLogger(func() {
 		// The logger is user code too. If it panics, there is nowhere left to report that.
 		defer func() { _ = recover() }()
-		g.Logger.Error("latchkit: recovered from a panic in a callback",
+		g.logger().Error("latchkit: recovered from a panic in a callback",
 			"callback", name, "panic", fmt.Sprint(value), "stack", string(stack))
 	})
 }

@@ -96,7 +96,8 @@ func (h *health) currentProbe() *probeRun {
 	h.latest = run
 	go func() {
 		defer close(run.done)
-		result := h.probe()
+		var result probeResult
+		guard.Call("Redis client", func() { result = h.probe() })
 		if result.latency > 0 {
 			h.latency.Store(int64(result.latency))
 			h.probeTime.Store(int64(time.Since(run.started)))

@@ -84,7 +84,7 @@ func (c *cluster) reload() *slotLookup {
 	c.latest = lookup
 	go func() {
 		defer close(lookup.done)
-		lookup.err = c.refresh()
+		lookup.err = callClient(c.refresh)
 
 		// The first success may have come from slots that the client has had for a long time.
 		isFirstSuccess := lookup.err == nil && !c.loaded.Swap(true)
@@ -125,17 +125,17 @@ func (c *cluster) lookUpSlots(client *redis.ClusterClient) error {
 
 	for started := 0; ; started++ {
 		if started < maxLookups {
-			go func() { done <- c.lookUpMasters(ctx, client) }()
+			go func() { done <- callClient(func() error { return c.lookUpMasters(ctx, client) }) }()
 		}
 
 		// The first lookup is slow, but the client may know the slots from the service's own commands.
 		// An error shows nothing, because it may concern only the master of this key.
 		if started == 1 && !c.loaded.Load() {
-			go func() {
+			go guard.Call("Redis client", func() {
 				if _, err := client.MasterForKey(ctx, "any"); err == nil {
 					done <- nil
 				}
-			}()
+			})
 		}
 
 		select {

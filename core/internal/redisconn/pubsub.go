@@ -33,6 +33,9 @@ type watcher struct {
 	// refused is set while the server replies with an error, for example because SUBSCRIBE is
 	// disabled.
 	refused atomic.Bool
+	// hasPanicked is set for good when the connection has panicked, which may leave a mutex of go-redis
+	// locked. Watchers poll from then on.
+	hasPanicked atomic.Bool
 
 	// writeMu serializes SUBSCRIBE and UNSUBSCRIBE, so that the last one sent is the current one.
 	writeMu sync.Mutex
@@ -50,7 +53,17 @@ type channel struct {
 }
 
 // works reports whether subscriptions can be expected to succeed.
-func (w *watcher) works() bool { return w.rdb != nil && !w.refused.Load() }
+func (w *watcher) works() bool { return w.isUsable() && !w.refused.Load() }
+
+func (w *watcher) isUsable() bool { return w.rdb != nil && !w.hasPanicked.Load() }
+
+// useConnection runs fn, and wakes all watchers if it panics.
+func (w *watcher) useConnection(fn func()) {
+	if !guard.Call("Redis client", fn) {
+		w.hasPanicked.Store(true)
+		w.wakeAll()
+	}
+}
 
 // add registers wake for the named channel.
 func (w *watcher) add(name string, wake *func(string)) (stop func()) {
@@ -68,7 +81,7 @@ func (w *watcher) add(name string, wake *func(string)) (stop func()) {
 		go w.syncSubscription(name)
 	}
 	ch.wakes[wake] = struct{}{}
-	if ch.confirmed || w.refused.Load() {
+	if ch.confirmed || !w.works() {
 		go (*wake)("")
 	}
 
@@ -84,8 +97,9 @@ func (w *watcher) add(name string, wake *func(string)) (stop func()) {
 
 // connectLocked opens the connection, and subscribes to the channels that an earlier one had.
 func (w *watcher) connectLocked() {
-	w.sub = w.rdb.Subscribe(context.Background())
-	go w.receive(w.sub)
+	sub := w.rdb.Subscribe(context.Background())
+	w.sub = sub
+	go w.useConnection(func() { w.receive(sub) })
 
 	if w.channels == nil {
 		w.channels = make(map[string]*channel)
@@ -133,16 +147,18 @@ func (w *watcher) syncSubscription(name string) {
 
 	ctx, cancel := context.WithTimeout(context.Background(), driver.TripLimit)
 	defer cancel()
-	switch {
-	case sub == nil: // connectLocked will subscribe
-	case wanted && !requested:
-		// If the connection was dead, go-redis has opened a new one without this channel.
-		if sub.Subscribe(ctx, name) != nil {
-			_ = sub.Subscribe(ctx, name)
+	w.useConnection(func() {
+		switch {
+		case sub == nil: // connectLocked will subscribe
+		case wanted && !requested:
+			// If the connection was dead, go-redis has opened a new one without this channel.
+			if sub.Subscribe(ctx, name) != nil {
+				_ = sub.Subscribe(ctx, name)
+			}
+		case !wanted && requested:
+			_ = sub.Unsubscribe(ctx, name)
 		}
-	case !wanted && requested:
-		_ = sub.Unsubscribe(ctx, name)
-	}
+	})
 }
 
 // receive dispatches messages until sub is closed. It replaces a connection that ignores a ping.
@@ -245,7 +261,7 @@ func (w *watcher) close() error {
 
 	// Close blocks while go-redis dials a hung server. It finishes in the background then.
 	closed := make(chan error, 1)
-	go func() { closed <- sub.Close() }()
+	go func() { closed <- callClient(sub.Close) }()
 	select {
 	case err := <-closed:
 		return err

@@ -72,7 +72,7 @@ func (rt *Router) IsCluster() bool { return rt.cluster != nil }
 // whenever a message may have been missed, which includes the start.
 func (rt *Router) Subscribe(channel string, wake func(message string)) (stop func()) {
 	// Hooks rewrite the name of the channel in a script, but never see a subscription.
-	if rt.watcher.rdb == nil || rt.hooks.rewritesKeys() {
+	if !rt.watcher.isUsable() || rt.hooks.rewritesKeys() {
 		go wake("")
 		return func() {}
 	}

@@ -41,7 +41,7 @@ func (m *sentinelMaster) refresh(now time.Time) {
 
 	done := make(chan struct{})
 	m.refreshed.Store(&done)
-	go func() {
+	go guard.Call("Redis client", func() {
 		defer close(done)
 		if conn, err := connect(m.dial); err == nil {
 			m.remember(conn.RemoteAddr())
@@ -49,7 +49,7 @@ func (m *sentinelMaster) refresh(now time.Time) {
 			next := now.Add(masterRefreshInterval)
 			m.nextRefresh.Store(&next)
 		}
-	}()
+	})
 }
 
 func (m *sentinelMaster) remember(remote net.Addr) {

@@ -24,11 +24,11 @@ func (h *health) timeProbeOnce() {
 	if h == nil || h.dial == nil || h.isTimingProbe.Load() || h.isTimingProbe.Swap(true) {
 		return
 	}
-	go func() {
+	go guard.Call("Redis client", func() {
 		if began := time.Now(); ping(h.dial).state == stateUp {
 			h.probeTime.Store(int64(max(time.Since(began), 1)))
 		}
-	}()
+	})
 }
 
 // FailsProbe reports whether a probe has just failed, or is overdue, and nothing has received a

@@ -1,0 +1,78 @@
+package redisconn_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"testing"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
+)
+
+// go-redis calls the user's functions on the goroutine that uses it, which may be one of ours.
+
+func TestPanic_InSubscriptionMakesWaitersPoll(t *testing.T) {
+	t.Parallel()
+	for name, isReconnect := range map[string]bool{"first connection": false, "reconnect": true} {
+		t.Run(name, func(t *testing.T) {
+			var panics atomic.Bool
+			server := redistest.Start(t)
+			store := open(t, server.NewClient(func(o *redis.Options) {
+				o.OnConnect = func(context.Context, *redis.Conn) error {
+					if panics.Load() {
+						panic("no tenant in the context")
+					}
+					return nil
+				}
+			}))
+			holder := acquire(t, store, hold("k"))
+
+			panics.Store(!isReconnect)
+			turns := watch(t, store, holder.Key)
+			if isReconnect {
+				panics.Store(true)
+				must(t, server.Client().ClientKillByFilter(t.Context(), "TYPE", "pubsub").Err())
+				awaitTurn(t, turns, "")
+			}
+			panics.Store(false)
+
+			watch(t, store, hold("other").Key)
+			var refusal *driver.NotAcquiredError
+			if _, err := store.Acquire(t.Context(), waiting(hold("k"))); !errors.As(err, &refusal) || !refusal.Silent {
+				t.Errorf("a waiter got %#v, want a refusal that makes it poll", err)
+			}
+		})
+	}
+}
+
+func TestPanic_InLookupOfSlotsIsAnError(t *testing.T) {
+	t.Parallel()
+	rdb := redis.NewClusterClient(&redis.ClusterOptions{
+		ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { panic("no tenant in the context") },
+	})
+	defer rdb.Close()
+
+	_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
+	want(t, err, driver.ErrInconclusive)
+}
+
+type panickingConn struct{ net.Conn }
+
+func (panickingConn) Write([]byte) (int, error) { panic("the counter is nil") }
+
+func TestPanic_InProbeIsNoOutage(t *testing.T) {
+	t.Parallel()
+	store := open(t, redistest.Start(t).NewClient(func(o *redis.Options) {
+		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return panickingConn{conn}, err
+		}
+	}))
+
+	_, err := store.Acquire(t.Context(), hold("k"))
+	want(t, err, driver.ErrInconclusive)
+}
