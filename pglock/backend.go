@@ -53,6 +53,10 @@ func (b *backend) joinQueue() (*sharedQueue, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 
+	if q := b.queue; q != nil && q.pool.hasPanicked.Load() {
+		b.queue = nil
+		q.leave()
+	}
 	if b.queue == nil {
 		pool, err := openPool(b.source)
 		if err != nil {

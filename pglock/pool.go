@@ -3,6 +3,7 @@ package pglock
 import (
 	"context"
 	"database/sql"
+	sqldriver "database/sql/driver"
 	"fmt"
 	"regexp"
 	"slices"
@@ -61,6 +62,7 @@ type pool struct {
 
 	longAttempts chan struct{} // has an element for each long attempt that is running
 	successes    atomic.Int64  // of connect
+	hasPanicked  atomic.Bool   // see callDriver
 }
 
 func openPool(s source) (*pool, error) {
@@ -135,11 +137,30 @@ func (p *pool) connectWithin(ctx context.Context, timeout time.Duration) (*sql.C
 	stop := context.AfterFunc(p.closed, cancel)
 	defer stop()
 
-	conn, err := p.db.Conn(ctx)
+	var conn *sql.Conn
+	err := p.callDriver(func() (err error) {
+		conn, err = p.db.Conn(ctx)
+		return err
+	})
 	if err != nil {
 		return nil, classifyConnectError(err)
 	}
 	return conn, nil
+}
+
+// giveBack ends the reservation of conn, and closes it unless it is reusable.
+func (p *pool) giveBack(conn *sql.Conn, isReusable bool) {
+	_ = p.callDriver(func() error {
+		switch {
+		case isReusable:
+		case p.hasPanicked.Load():
+			// conn.Close would wait forever for a statement that has panicked.
+			return conn.Raw(func(raw any) error { return raw.(sqldriver.Conn).Close() })
+		default:
+			_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
+		}
+		return conn.Close()
+	})
 }
 
 // close closes the idle connections now, and the others when their statements end.

@@ -45,9 +45,13 @@ func (s *sweeper) startIfDue() {
 	s.cancel = cancel
 	go func() {
 		defer cancel()
-		if err := s.sweep(ctx); err != nil && ctx.Err() == nil {
-			slog.Warn("latchkit: expired rows of latchkit_locks were not deleted",
-				"error", err, "next", "check that PostgreSQL is up and that the role has the DELETE privilege")
+		err := errDriverPanic
+		guard.Call("SQL driver", func() { err = s.sweep(ctx) })
+		if err != nil && ctx.Err() == nil {
+			guard.Log(func(logger *slog.Logger) {
+				logger.Warn("latchkit: expired rows of latchkit_locks were not deleted",
+					"error", err, "next", "check that PostgreSQL is up and that the role has the DELETE privilege")
+			})
 		}
 
 		s.mu.Lock()

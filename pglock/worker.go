@@ -3,7 +3,6 @@ package pglock
 import (
 	"context"
 	"database/sql"
-	sqldriver "database/sql/driver"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -86,10 +85,7 @@ func (q *queue) serveLocked(conn *sql.Conn) {
 
 	q.mu.Unlock()
 	defer q.mu.Lock()
-	if !isReusable {
-		_ = conn.Raw(func(any) error { return sqldriver.ErrBadConn })
-	}
-	_ = conn.Close()
+	q.pool.giveBack(conn, isReusable)
 }
 
 // runLocked runs the statement of b, finishes b and returns its error. It releases mu meanwhile.
@@ -107,10 +103,14 @@ func (q *queue) runLocked(conn *sql.Conn, b batch) error {
 	})
 
 	// A stricter default isolation level turns a lost race into an error. Nothing was written.
-	replies, err := b.query(ctx, conn)
-	for sqlState(err) == serializationFailure {
+	var replies []reply
+	err := q.pool.callDriver(func() (err error) {
 		replies, err = b.query(ctx, conn)
-	}
+		for sqlState(err) == serializationFailure {
+			replies, err = b.query(ctx, conn)
+		}
+		return err
+	})
 
 	// The driver cancels the statement at the deadline. If that ends its wait for a synchronous standby,
 	// the server reports a commit that a failover may lose, so a late reply is dropped.

@@ -1,0 +1,112 @@
+//go:build unix
+
+package pglock_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
+	"github.com/latchkit/latchkit/internal/testutil/sqltest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
+	"github.com/latchkit/latchkit/pglock"
+)
+
+// stepTracer is a tracer of pgx that reports each step: "connect", "sweep", "start" or "end".
+type stepTracer func(step string)
+
+func (report stepTracer) TraceConnectStart(ctx context.Context, _ pgx.TraceConnectStartData) context.Context {
+	report("connect")
+	return ctx
+}
+
+func (stepTracer) TraceConnectEnd(context.Context, pgx.TraceConnectEndData) {}
+
+func (report stepTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, query pgx.TraceQueryStartData) context.Context {
+	if strings.HasPrefix(query.SQL, "DELETE") {
+		report("sweep")
+	} else {
+		report("start")
+	}
+	return ctx
+}
+
+func (report stepTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {
+	report("end")
+}
+
+func tracedBackend(t *testing.T, tracer stepTracer) (*database, core.Backend) {
+	sqltest.Require(t, "postgres")
+	server, err := sqltest.SharedPostgres()
+	must(t, err)
+	db := newDatabase(t, server, clients[0])
+
+	config, err := pgx.ParseConfig(db.dsn())
+	must(t, err)
+	config.Tracer = tracer
+	name := stdlib.RegisterConnConfig(config)
+	backend := pglock.Backend("pgx", name)
+	t.Cleanup(func() {
+		backend.Close()
+		stdlib.UnregisterConnConfig(name)
+	})
+	return db, backend
+}
+
+func TestDriverPanic_FailsOnlyItsCalls(t *testing.T) {
+	t.Parallel()
+	for _, faulty := range []string{"connect", "start", "end"} {
+		t.Run(faulty, func(t *testing.T) {
+			var isFixed atomic.Bool
+			db, backend := tracedBackend(t, func(step string) {
+				if step == faulty && !isFixed.Load() {
+					panic("no tenant in the context")
+				}
+			})
+
+			for i := range 9 { // more than the pool has connections
+				_, err := backend.Acquire(t.Context(), newHold(fmt.Sprint(i)))
+				wantInconclusive(t, err)
+			}
+			testwait.Until(t, "the connections to be closed", func() bool { return db.connections("true") == 0 })
+
+			isFixed.Store(true)
+			_, err := backend.Acquire(t.Context(), newHold("k"))
+			must(t, err)
+		})
+	}
+}
+
+// panickingWriter panics after each write.
+type panickingWriter struct{ *logtest.Buffer }
+
+func (w panickingWriter) Write(line []byte) (int, error) {
+	w.Buffer.Write(line)
+	panic("the log is closed")
+}
+
+func TestSweep_DriverAndLoggerPanic(t *testing.T) {
+	log := logtest.Capture(t)
+	slog.SetDefault(slog.New(slog.NewTextHandler(panickingWriter{log}, nil)))
+	_, backend := tracedBackend(t, func(step string) {
+		if step == "sweep" {
+			panic("no tenant in the context")
+		}
+	})
+
+	h := newHold("k")
+	_, err := backend.Acquire(t.Context(), h)
+	must(t, err)
+	testwait.Until(t, "the failed sweep to be logged", func() bool { return strings.Contains(log.String(), "were not deleted") })
+
+	_, err = backend.Extend(t.Context(), h)
+	must(t, err)
+}
