@@ -12,6 +12,7 @@ import (
 	"github.com/go-co-op/gocron/v2"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/usercode"
 )
 
 const (
@@ -140,6 +141,8 @@ func (e *Elector) admit(ctx context.Context, register func()) error {
 	return nil
 }
 
+var errLockerPanic = errors.New("the Locker panicked; the log has the stack trace")
+
 // run takes part in the election until the Elector is stopped.
 func (e *Elector) run(locks core.Locker, key string, opts []core.Option) {
 	defer e.reportFirst()
@@ -148,7 +151,8 @@ func (e *Elector) run(locks core.Locker, key string, opts []core.Option) {
 	// result, and the end of an error, are known at once.
 	var wait time.Duration
 	for e.stopping.Err() == nil {
-		err := e.campaign(locks, key, append(opts, core.WithWait(wait)))
+		err, guard := errLockerPanic, usercode.Guard{Logger: slog.Default()}
+		guard.Call("Locker.Acquire", func() { err = e.campaign(locks, key, append(opts, core.WithWait(wait))) })
 
 		var delay time.Duration
 		switch {

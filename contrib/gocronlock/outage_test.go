@@ -126,3 +126,23 @@ func TestOutage_IsLoggedEachMinute(t *testing.T) {
 		})
 	}
 }
+
+func TestElector_RetriesAfterLockerPanics(t *testing.T) {
+	log := logtest.Capture(t)
+	synctest.Test(t, func(t *testing.T) {
+		locks := locktest.New(t)
+		var calls atomic.Int32
+		elector := gocronlock.NewElector(t.Context(), core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
+			if calls.Add(1) == 1 {
+				panic("no tenant in the context")
+			}
+			return locks.Acquire(ctx, key, opts...)
+		}), "leader")
+
+		if err := elector.IsLeader(t.Context()); !errors.Is(err, gocronlock.ErrNotLeader) || !strings.Contains(log.String(), "no tenant") {
+			t.Errorf("got %v and the log %q, want ErrNotLeader and the panic", err, log)
+		}
+		time.Sleep(2 * time.Second)
+		beginRun(t, elector, "job")()
+	})
+}
