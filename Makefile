@@ -216,11 +216,12 @@ else
 endif
 	$(MAKE) test-postgres
 
+# -p 1: no other package runs beside pglock's overload test.
 .PHONY: test-postgres
 test-postgres: ## Test pglock and sqllock behind PgBouncer, and on the newest PostgreSQL
 	$(MAKE) servers LATCHKIT_DATABASES=postgres,pgbouncer
-	LATCHKIT_DATABASES=pgbouncer go test -count=1 ./tests/pglock ./tests/sqllock
-	LATCHKIT_DATABASES=postgres internal/tools/with-newest-postgres.sh go test -count=1 ./tests/pglock ./tests/sqllock
+	LATCHKIT_DATABASES=pgbouncer go test -p 1 -count=1 ./tests/pglock ./tests/sqllock
+	LATCHKIT_DATABASES=postgres internal/tools/with-newest-postgres.sh go test -p 1 -count=1 ./tests/pglock ./tests/sqllock
 
 # -p 1: the tests check how soon a service recovers, so nothing runs beside them.
 .PHONY: test-outages

@@ -6,7 +6,8 @@
 #
 # It runs the named tests, and each NAME must match one that passes. A NAME is a regular expression
 # for a whole name, such as TestHooks_.* or TestChaos/redis/forget. If the list is empty, the
-# arguments select the tests, and must select at least one.
+# arguments select the tests, and must select at least one. With -run, one of them must pass, and
+# those that skip are listed.
 set -euo pipefail
 
 read -ra names <<<"$1"
@@ -20,9 +21,36 @@ fail() {
   exit 1
 }
 
-if [ "${#names[@]}" = 0 ]; then
-  go test "$@" | tee "$log"
+# Only -v lists the tests that pass or skip. Its output is shown if the caller asks for it, or on a failure.
+run_verbosely() {
+  if [[ " $* " == *" -v "* ]]; then
+    go test "$@" | tee "$log"
+  elif go test -v "$@" >"$log"; then
+    grep -E '^(ok |SKIPPED | *--- SKIP)' "$log" || true
+  else
+    cat "$log"
+    exit 1
+  fi
+}
+
+# A test passes even if all its subtests skip, so only one without subtests counts.
+has_passing_test() {
+  awk '$1 == "---" { if (passed && index($3, passed "/") != 1) exit; passed = $2 == "PASS:" ? $3 : "" }
+    END { exit !passed }' "$log"
+}
+
+require_selection() {
   grep -qE '^ok .*[^]]$' "$log" || fail "no test was selected" # such a package ends in [no tests to run]
+}
+
+if [ "${#names[@]}" = 0 ] && [[ " $* " == *" -run "* ]]; then
+  run_verbosely "$@"
+  require_selection
+  has_passing_test || fail "every selected test was skipped"
+  exit
+elif [ "${#names[@]}" = 0 ]; then
+  go test "$@" | tee "$log"
+  require_selection
   exit
 fi
 
@@ -31,15 +59,7 @@ for name in "${names[@]}"; do
   pattern+="${pattern:+|}^${name//\//\$/^}\$"
 done
 
-# Only -v lists the tests that pass. Its output is shown if the caller asks for it, or on a failure.
-if [[ " $* " == *" -v "* ]]; then
-  go test -run "$pattern" "$@" | tee "$log"
-elif go test -run "$pattern" -v "$@" >"$log"; then
-  grep -E '^(ok |--- SKIP)' "$log"
-else
-  cat "$log"
-  exit 1
-fi
+run_verbosely -run "$pattern" "$@"
 
 for name in "${names[@]}"; do
   grep -qE "^ *--- PASS: $name \(" "$log" || fail "no test named $name has passed; it was renamed or skipped"

@@ -21,7 +21,8 @@ main() {
   for server in "${servers[@]}"; do
     fetch "$server"
     echo "== $("$(launcher "$server")" --version)"
-    LATCHKIT_REDIS_SERVER=$(launcher "$server") LATCHKIT_REQUIRE_REDIS=1 go test -count=1 "$@" || failed+=("$server")
+    # -p 1: the tests of the transport fail if other packages take their CPU.
+    LATCHKIT_REDIS_SERVER=$(launcher "$server") LATCHKIT_REQUIRE_REDIS=1 go test -p 1 -count=1 "$@" || failed+=("$server")
   done
 
   [ ${#failed[@]} = 0 ] || fail "failed with ${failed[*]}"
