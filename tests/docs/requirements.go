@@ -6,6 +6,7 @@ package docs
 // would drop their modules.
 import (
 	_ "github.com/danielgtaylor/huma/v2/adapters/humago"
+	_ "github.com/gin-contrib/timeout"
 	_ "github.com/labstack/echo-otel/v5"
 	_ "github.com/prometheus/client_golang/prometheus/promhttp"
 	_ "github.com/zeromicro/go-zero/rest"

@@ -93,6 +93,14 @@ func testStyle(t *testing.T, s *service, st stack, style style) {
 		t.Fatalf("without a lock: %v", want.err)
 	}
 
+	// gin-contrib/gzip removes these headers from an empty response, as the replay must show. Without a
+	// lock it is too late for that, because AbortWithStatus has already sent them.
+	isGinGzip := s.framework.name == "gin" && want.header.Get("Content-Encoding") == "gzip"
+	if isGinGzip && want.status == http.StatusNoContent {
+		want.header.Del("Content-Encoding")
+		want.header.Del("Vary")
+	}
+
 	clients := []client{reads}
 	if st.allClients {
 		clients = append(clients, hangsUp, timesOut)

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gin-contrib/gzip"
+	"github.com/gin-contrib/requestid"
+	"github.com/gin-contrib/timeout"
 	"github.com/gin-gonic/gin"
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
@@ -20,17 +23,66 @@ func wantLease(ctx context.Context, t *testing.T) {
 	wantEqual(t, "the commit is under the order's lock", ok && strings.HasPrefix(lease.Key(), "order:") && ctx.Err() == nil, true)
 }
 
-func TestMiddlewareOrder_Gin(t *testing.T) {
-	startPodsOnRedis(t)
-	next := func(c *gin.Context) { c.Next() }
-	r, recovery, requestID, gzip, auth, timeout, user, pay := gin.New(), gin.Recovery(), next, next, ginAuth, next, userHeader, ginPay
-	transaction := func(c *gin.Context) { c.Next(); wantLease(c.Request.Context(), t) }
+// newOrderedGin returns the router of the gin page, with gin-contrib's middlewares.
+func newOrderedGin(timeout, transaction gin.HandlerFunc) *gin.Engine {
+	r, recovery, requestID, gzip := gin.New(), gin.Recovery(), requestid.New(), gzip.Gzip(gzip.DefaultCompression)
+	auth, user, pay := ginAuth, userHeader, ginPay
 	//docs:block docs/gin.md r.Use(recovery
+	return r
+}
 
-	client := serveWeb(t, r)
-	client.wantAuthenticated()
-	client.wantOrderLocked()
-	client.wantReplayed()
+// ginTimeouts are the two kinds of timeout that the page advises, of one minute each.
+var ginTimeouts = map[string]gin.HandlerFunc{
+	"gin-contrib": timeout.New(timeout.WithTimeout(time.Minute)),
+	"deadline": func(c *gin.Context) {
+		ctx, cancel := context.WithTimeout(c.Request.Context(), time.Minute)
+		defer cancel()
+		c.Request = c.Request.WithContext(ctx)
+		c.Next()
+	},
+}
+
+func TestMiddlewareOrder_Gin(t *testing.T) {
+	for name, timeout := range ginTimeouts {
+		t.Run(name, func(t *testing.T) {
+			startPodsOnRedis(t)
+			client := serveWeb(t, newOrderedGin(timeout, func(c *gin.Context) { c.Next(); wantLease(c.Request.Context(), t) }))
+			client.wantAuthenticated()
+			client.wantOrderLocked()
+			client.wantReplayed() // the client accepts gzip, and fails on a body that is cut off
+
+			first := client.pay("Idempotency-Key", "k", "Accept-Encoding", "gzip")
+			wantEqual(t, "the encoding of a payment", first.header.Get("Content-Encoding"), "gzip")
+			wantEqual(t, "its retry without gzip", client.pay("Idempotency-Key", "k", "Accept-Encoding", "identity").body, "paid")
+		})
+	}
+}
+
+// A handler that outlasts the timeout keeps its lock and gin's context, and its response is stored.
+func TestMiddlewareOrder_GinHandlerOutlastsTheTimeout(t *testing.T) {
+	for name, timeout := range ginTimeouts {
+		t.Run(name, func(t *testing.T) {
+			withPods(t, func(t *testing.T) {
+				r := newOrderedGin(timeout, func(*gin.Context) {})
+				runs := 0
+				work = func(context.Context) error {
+					runs++
+					time.Sleep(2 * time.Minute)
+					wantEqual(t, "the order is locked after the timeout", isHeld(t, "order:42"), true)
+					return nil
+				}
+
+				began := time.Now()
+				send(t.Context(), r, payPath, "", "User", "ada", "Idempotency-Key", "k", "Accept-Encoding", "gzip")
+				wantEqual(t, "the time until gin may reuse the context", time.Since(began).Round(time.Second), 2*time.Minute)
+
+				retry := send(t.Context(), r, payPath, "", "User", "ada", "Idempotency-Key", "k")
+				wantEqual(t, "the retry's status", retry.Code, http.StatusCreated)
+				wantEqual(t, "the retry's body", retry.Body.String(), "paid")
+				wantEqual(t, "runs", runs, 1)
+			})
+		})
+	}
 }
 
 func TestMiddlewareOrder_Echo(t *testing.T) {
