@@ -154,16 +154,11 @@ func TestProduction_StartUpCheck(t *testing.T) {
 
 	for _, c := range []struct{ variant, setting, cause string }{
 		{"postgres", "DATABASE_URL=" + strings.Replace(d.url, "//postgres@", "//shop@", 1), "permission denied"},
-		{"redis", "DOC_REDIS=127.0.0.1" + freePort(t), "connection refused"},
-		{"redisfallback", "DOC_REDIS=127.0.0.1" + freePort(t), "connection refused"},
+		{"redis", "REDIS_URL=redis://127.0.0.1" + freePort(t), "connection refused"},
+		{"redisfallback", "REDIS_URL=redis://127.0.0.1" + freePort(t), "connection refused"},
 	} {
-		program := buildProduction(t)
-		ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
-		cmd := exec.CommandContext(ctx, program, c.variant)
-		cmd.Env = append(append(os.Environ(), d.env...), c.setting)
-		out, err := cmd.CombinedOutput()
-		cancel()
-		if err == nil || !regexp.MustCompile("check the locks at start-up: .*"+c.cause).Match(out) {
+		out, err := d.runToEnd(c.variant, c.setting)
+		if err == nil || !regexp.MustCompile("check the locks at start-up: .*"+c.cause).MatchString(out) {
 			t.Errorf("%s: the service ended with %v and printed %q, want a failed check with %q", c.variant, err, out, c.cause)
 		}
 	}
@@ -210,6 +205,55 @@ func TestProduction_FallbackThroughAnOutage(t *testing.T) {
 	}
 }
 
+func TestProduction_ShutdownDuringAnOutageFails(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, "redisfallback")
+	close(d.finish)
+	leader, err := d.locks.Acquire(t.Context(), jobsKey) // another instance, so that only the response is pending
+	must(t, err)
+	service := d.start()
+	d.redis.Kill()
+	if status := postPayment(t, d.httpAddr, "42", "k1"); status != http.StatusCreated {
+		t.Fatalf("a payment in the outage got %d, want 201", status)
+	}
+
+	service.terminate(t)
+	service.waitForStatus(t, 1)
+	if out := service.out.String(); !regexp.MustCompile("stop the engine: .*not yet stored").MatchString(out) {
+		t.Errorf("the service printed %q, want the error of Close", out)
+	}
+	if got := d.releaseSpans(); !slices.Contains(got, "order") {
+		t.Errorf("the collector has the releases %q, want that of the order among them", got)
+	}
+	d.redis.Restart()
+	_ = leader.Release(t.Context()) // Redis has lost it
+}
+
+func TestProduction_RedisWithAPassword(t *testing.T) {
+	t.Parallel()
+	d := newDeployment(t, "redisfallback")
+	close(d.finish)
+	must(t, d.redis.Client().ConfigSet(t.Context(), "requirepass", "secret%").Err())
+	withPassword := func(password string) string { return "REDIS_URL=redis://:" + password + "@" + d.redis.Addr() }
+
+	for setting, want := range map[string]string{
+		withPassword("old-secret"): "WRONGPASS",
+		withPassword("secret%"):    "REDIS_URL is missing or invalid",
+		"REDIS_URL=":               "REDIS_URL is missing or invalid",
+	} {
+		if out, err := d.runToEnd(d.variant, setting); err == nil || !strings.Contains(out, want) || strings.Contains(out, "secret") {
+			t.Errorf("%s: the service ended with %v and printed %q, want a failure with %q and without the password", setting, err, out, want)
+		}
+	}
+
+	service := d.start(withPassword("secret%25"))
+	if status := postPayment(t, d.httpAddr, "42", "k1"); status != http.StatusCreated {
+		t.Errorf("a payment got %d, want 201", status)
+	}
+	service.terminate(t)
+	service.wait(t)
+}
+
 func must(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
@@ -245,18 +289,18 @@ func buildProduction(t *testing.T) string {
 		return replace(main, module+"/pglock", "github.com/redis/go-redis/v9")
 	}
 	withFallback := replace(onPostgres, `(?s)// The engine\..*core\.SetDefault\([^\n]*\n`, engines)
-	withFallback = replace(withFallback, `import \(`, `import ("errors"; "`+module+`/fallback"`)
+	withFallback = replace(withFallback, `import \(`, `import ("`+module+`/fallback"`)
 	stopFirst := func(step string) string {
-		return replace(onPostgres, `(?s)(\t// 1\. .*)(\tstop\("`+step+`"[^\n]*\n)`, "$2$1")
+		return replace(onPostgres, `(?s)(\t// 1\. .*)(\t// `+step+`\. .*?\n)(\n|\treturn err\n)`, "$2$1$3")
 	}
 
-	toTest := strings.NewReplacer(`"`+docRedis+`"`, "docRedis", `"`+docListen+`"`, "docListen", `":9090"`, "docGRPC",
+	toTest := strings.NewReplacer(`"`+docListen+`"`, "docListen", `":9090"`, "docGRPC",
 		`":9464"`, "docMetrics", `:9465"`, `"+docDebugPort`, "15*time.Second", "grace(15*time.Second)")
 	variants := map[string]map[string]string{}
 	for name, main := range map[string]string{
 		"postgres": onPostgres, "postgresfallback": withFallback,
 		"redis": withRedis(onPostgres), "redisfallback": withRedis(withFallback),
-		"enginefirst": stopFirst("the engine"), "tracerfirst": stopFirst("the tracer"),
+		"enginefirst": stopFirst("3"), "tracerfirst": stopFirst("4"),
 	} {
 		variants[name] = map[string]string{"main.go": toTest.Replace(main), "service.go": service}
 	}
@@ -308,7 +352,7 @@ func newDeployment(t *testing.T, variant string) *deployment {
 	if strings.HasPrefix(variant, "redis") {
 		d.redis = redistest.Start(t)
 		addr := d.redis.Addr()
-		d.env, d.locks = append(d.env, "DOC_REDIS="+addr), newShopLocks(t, addr)
+		d.env, d.locks = append(d.env, "REDIS_URL=redis://"+addr), newShopLocks(t, addr)
 		return d
 	}
 	d.locks, err = core.New(pglock.Backend("pgx", d.url), core.WithPrefix("shop:lock:"))
@@ -340,6 +384,19 @@ func (d *deployment) exec(statement string) {
 func (d *deployment) start(env ...string) process {
 	d.t.Helper()
 	return startService(d.t, d.httpAddr, exec.Command(buildProduction(d.t), d.variant), slices.Concat(d.env, env)...)
+}
+
+// runToEnd runs an instance that exits by itself, and returns what it has printed.
+func (d *deployment) runToEnd(variant string, env ...string) (string, error) {
+	d.t.Helper()
+	program := buildProduction(d.t)
+	ctx, cancel := context.WithTimeout(d.t.Context(), testTimeout)
+	defer cancel()
+
+	cmd := exec.CommandContext(ctx, program, variant)
+	cmd.Env = slices.Concat(os.Environ(), d.env, env)
+	out, err := cmd.CombinedOutput()
+	return string(out), err
 }
 
 // beginPayments returns when a payment over HTTP, one over gRPC and the job are running.

@@ -68,6 +68,12 @@ func TestRedisClients_DialOnce(t *testing.T) {
 	n := 0
 	for _, p := range allPages(t) {
 		for _, b := range p.blocks {
+			if strings.Contains(b.text, "redis.ParseURL(") {
+				n++
+				if !strings.Contains(b.text, ".DialerRetries = 1") {
+					t.Errorf("%s:%d: no DialerRetries = 1", b.page, b.line)
+				}
+			}
 			for i, line := range strings.Split(b.text, "\n") {
 				if strings.Contains(line, "redis.Options{") {
 					n++
@@ -168,13 +174,19 @@ func (p process) terminate(t *testing.T) {
 // wait waits for the process to exit with success.
 func (p process) wait(t *testing.T) {
 	t.Helper()
+	p.waitForStatus(t, 0)
+}
+
+// waitForStatus waits for the process to exit with the given status.
+func (p process) waitForStatus(t *testing.T, want int) {
+	t.Helper()
 	select {
 	case <-p.ended:
 	case <-time.After(testTimeout):
 		p.kill()
 	}
-	if !p.cmd.ProcessState.Success() {
-		t.Errorf("the service exited with %v\n%s", p.cmd.ProcessState, p.out)
+	if p.cmd.ProcessState.ExitCode() != want {
+		t.Errorf("the service exited with %v, want status %d\n%s", p.cmd.ProcessState, want, p.out)
 	}
 }
 

@@ -22,8 +22,8 @@ import (
 )
 
 var (
-	docRedis, docListen, docGRPC = os.Getenv("DOC_REDIS"), os.Getenv("DOC_LISTEN"), os.Getenv("DOC_GRPC")
-	docMetrics, docDebugPort     = os.Getenv("DOC_METRICS"), os.Getenv("DOC_DEBUG_PORT")
+	docListen, docGRPC       = os.Getenv("DOC_LISTEN"), os.Getenv("DOC_GRPC")
+	docMetrics, docDebugPort = os.Getenv("DOC_METRICS"), os.Getenv("DOC_DEBUG_PORT")
 )
 
 // db is the pool that payOnce uses.
