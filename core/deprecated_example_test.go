@@ -15,7 +15,7 @@ func ExampleWithDurableNodes() {
 		nodes = append(nodes, redis.NewClient(&redis.Options{Addr: addr}))
 	}
 
-	if _, err := core.New(core.RedLock(nodes, core.WithDurableNodes())); err != nil {
+	if _, err := core.New(core.RedLock(nodes, core.WithDurableNodes()), core.WithPrefix("shop:lock:")); err != nil {
 		log.Fatal(err)
 	}
 }

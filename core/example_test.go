@@ -32,13 +32,13 @@ func Example() {
 
 	_, err = locks.Acquire(ctx, "order:42")
 	fmt.Println("a second one:", errors.Is(err, core.ErrNotAcquired))
-	fmt.Println("in Redis:", rdb.Exists(ctx, "shop:order:42").Val())
+	fmt.Println("in Redis:", rdb.Exists(ctx, "shop:lock:order:42").Val())
 }
 
 func ExampleRedis() {
 	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379", DialerRetries: 1}) // or NewFailoverClient, NewClusterClient
 	defer rdb.Close()
-	locks, err := core.New(core.Redis(rdb))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -47,7 +47,7 @@ func ExampleRedis() {
 	defer locks.Close(ctx)
 	lease, err := locks.Acquire(ctx, "order:42")
 	fmt.Println(lease.Backend(), err)
-	fmt.Println(lease.Release(ctx), rdb.Exists(ctx, "order:42").Val())
+	fmt.Println(lease.Release(ctx), rdb.Exists(ctx, "shop:lock:order:42").Val())
 }
 
 func ExampleDo() {

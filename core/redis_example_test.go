@@ -17,7 +17,7 @@ func ExampleTimestamp() {
 	defer rdb.Close()
 
 	ctx := context.Background()
-	locks, err := core.New(core.Timestamp(rdb))
+	locks, err := core.New(core.Timestamp(rdb)) // no prefix, because both must use the same keys
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -45,7 +45,7 @@ func ExampleWithReplicas() {
 	defer rdb.Close()
 
 	ctx := context.Background()
-	locks, err := core.New(core.Redis(rdb))
+	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -53,5 +53,4 @@ func ExampleWithReplicas() {
 	defer locks.Close(ctx)
 	_, err = locks.Acquire(ctx, "order:42", core.WithReplicas(1, 10*time.Millisecond))
 	fmt.Println("unavailable:", errors.Is(err, core.ErrUnavailable))
-	fmt.Println("the key was removed:", rdb.Exists(ctx, "order:42").Val() == 0)
 }

@@ -25,7 +25,7 @@ func ExampleRedLock() {
 		defer rdb.Close()
 		nodes = append(nodes, rdb)
 	}
-	locks, err := core.New(core.RedLock(nodes, core.WithNodeTimeout(50*time.Millisecond)))
+	locks, err := core.New(core.RedLock(nodes, core.WithNodeTimeout(50*time.Millisecond)), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		fmt.Println(err) // an invalid configuration; servers that are down are no error here
 		return

@@ -20,7 +20,7 @@ import (
 func ExampleWrap() {
 	rdb := downRedis()
 	defer rdb.Close()
-	locks, err := core.New(fallback.Wrap(core.Redis(rdb)))
+	locks, err := core.New(fallback.Wrap(core.Redis(rdb)), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		panic(err)
 	}
@@ -100,7 +100,8 @@ func ExampleWithLogger() {
 func ExampleWithDrain() {
 	rdb := downRedis()
 	defer rdb.Close()
-	locks, err := core.New(fallback.Wrap(core.Redis(rdb), fallback.WithDrain(30*time.Second), fallback.WithoutCarryOver()))
+	backend := fallback.Wrap(core.Redis(rdb), fallback.WithDrain(30*time.Second), fallback.WithoutCarryOver())
+	locks, err := core.New(backend, core.WithPrefix("shop:lock:"))
 	if err != nil {
 		panic(err)
 	}
@@ -142,7 +143,7 @@ func ExamplePolicy_String() {
 func acquireTwice(opt fallback.Option) {
 	rdb := downRedis()
 	defer rdb.Close()
-	locks, err := core.New(fallback.Wrap(core.Redis(rdb), opt))
+	locks, err := core.New(fallback.Wrap(core.Redis(rdb), opt), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		panic(err)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 )
 
-// locks stands in for locks on Redis, which core.New(core.Redis(rdb)) returns.
+// locks stands in for locks on Redis: core.New(core.Redis(rdb), core.WithPrefix("shop:lock:")).
 var locks, _ = core.New(core.Local())
 
 // hold holds a key, as another request would, until release is called.

@@ -2,7 +2,7 @@
 // calls for order 42 never run at the same time, on any instance of the service. The second is
 // rejected, or waits if configured to.
 //
-//	locks, err := core.New(core.Redis(rdb))
+//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 //	if err != nil {
 //		log.Fatal(err)
 //	}

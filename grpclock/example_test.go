@@ -62,7 +62,7 @@ func serveExample(server *grpc.Server, dial ...grpc.DialOption) (client testpb.T
 
 func Example() {
 	ctx := context.Background()
-	locks, err := core.New(core.Local()) // core.Redis(rdb) for all servers together
+	locks, err := core.New(core.Local(), core.WithPrefix("shop:lock:")) // core.Redis(rdb) for all servers together
 	if err != nil {
 		panic(err)
 	}
@@ -239,7 +239,7 @@ func ExampleWithSuccess() {
 
 // newLocks returns locks on a backend. A real service passes core.Redis(rdb).
 func newLocks(backend core.Backend) *core.Locks {
-	locks, err := core.New(backend)
+	locks, err := core.New(backend, core.WithPrefix("shop:lock:"))
 	if err != nil {
 		panic(err)
 	}

@@ -1,7 +1,7 @@
 // Package httplock locks net/http handlers by a key from the request. Two requests for the same
 // order never run concurrently, on any instance that shares the backend.
 //
-//	locks, err := core.New(core.Redis(rdb))
+//	locks, err := core.New(core.Redis(rdb), core.WithPrefix("shop:lock:"))
 //	if err != nil {
 //		log.Fatal(err)
 //	}

@@ -2,7 +2,7 @@
 //
 //	import _ "github.com/jackc/pgx/v5/stdlib"
 //
-//	locks, err := core.New(pglock.Backend("pgx", dsn))
+//	locks, err := core.New(pglock.Backend("pgx", dsn), core.WithPrefix("shop:lock:"))
 //
 // Run [Schema] once to create the table. Every middleware and interceptor then works as it does on
 // Redis, and so do [core.Do], [core.Once], [core.Lead], [core.Lease.Transfer], tracing, the fallback

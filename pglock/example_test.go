@@ -14,7 +14,7 @@ import (
 
 // The program also imports its driver, such as _ "github.com/jackc/pgx/v5/stdlib".
 func ExampleBackend() {
-	locks, err := core.New(pglock.Backend("pgx", os.Getenv("DATABASE_URL")))
+	locks, err := core.New(pglock.Backend("pgx", os.Getenv("DATABASE_URL")), core.WithPrefix("shop:lock:"))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -18,7 +18,7 @@ import (
 
 // newLocks returns locks on a backend. A real service passes core.Redis(rdb).
 func newLocks(backend core.Backend) *core.Locks {
-	locks, err := core.New(backend)
+	locks, err := core.New(backend, core.WithPrefix("shop:lock:"))
 	if err != nil {
 		panic(err)
 	}

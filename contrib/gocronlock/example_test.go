@@ -19,7 +19,7 @@ func ExampleNewLocker() {
 	backend := core.Local() // core.Redis(rdb) in a service
 	events := make(chan string)
 	for range 2 {
-		locks, err := core.New(backend)
+		locks, err := core.New(backend, core.WithPrefix("shop:lock:"))
 		if err != nil {
 			panic(err)
 		}

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -18,6 +19,44 @@ func TestSetUpBlocks_AreRun(t *testing.T) {
 	run = append(run, tutorialBlocks(t)...)
 	run = append(run, productionBlock(t, "func main()"))
 
+	n := 0
+	for _, b := range documentedBlocks(t) {
+		if b.lang != "go" || !setsUp.MatchString(b.text) {
+			continue
+		}
+		n++
+		isDeclaredInShop := slices.Contains(shopPages, b.page) && (b.isFile() || isValidGo("package shop\n"+b.text))
+		if !isDeclaredInShop && !slices.Contains(run, b) {
+			t.Errorf("%s:%d: no test runs this block; add a //docs:block directive to one in testdata/shop", b.page, b.line)
+		}
+	}
+	if n < 30 {
+		t.Errorf("found %d blocks", n)
+	}
+}
+
+// Without a prefix, a reader's locks and cache can share a Redis key.
+func TestEngines_HaveAPrefix(t *testing.T) {
+	t.Parallel()
+	n := 0
+	for _, b := range documentedBlocks(t) {
+		for i, line := range strings.Split(b.text, "\n") {
+			if strings.Contains(line, "core.New(") {
+				n++
+				if !strings.Contains(line, "core.WithPrefix(") {
+					t.Errorf("%s:%d: no core.WithPrefix", b.page, b.line+i)
+				}
+			}
+		}
+	}
+	if n < 20 {
+		t.Errorf("found %d engines, want at least 20", n)
+	}
+}
+
+// documentedBlocks returns the blocks of the pages and of the package comments.
+func documentedBlocks(t *testing.T) []block {
+	t.Helper()
 	var blocks []block
 	for _, p := range allPages(t) {
 		if p.name != "README.zh-CN.md" { // TestTranslation_MatchesREADME checks that its code is the same
@@ -31,19 +70,5 @@ func TestSetUpBlocks_AreRun(t *testing.T) {
 		}
 		blocks = append(blocks, comment...)
 	}
-
-	n := 0
-	for _, b := range blocks {
-		if b.lang != "go" || !setsUp.MatchString(b.text) {
-			continue
-		}
-		n++
-		isDeclaredInShop := slices.Contains(shopPages, b.page) && (b.isFile() || isValidGo("package shop\n"+b.text))
-		if !isDeclaredInShop && !slices.Contains(run, b) {
-			t.Errorf("%s:%d: no test runs this block; add a //docs:block directive to one in testdata/shop", b.page, b.line)
-		}
-	}
-	if n < 30 {
-		t.Errorf("found %d blocks", n)
-	}
+	return blocks
 }

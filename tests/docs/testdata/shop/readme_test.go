@@ -3,20 +3,27 @@ package shop
 import (
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/gin-gonic/gin"
 	"github.com/redis/go-redis/v9"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
+// readmeBlocks are the first example in each language.
+var readmeBlocks = map[string]func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc){
+	"English": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc) {
+		//docs:block README.md r.Use(auth
+	},
+	"Chinese": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc) {
+		//docs:block README.zh-CN.md r.Use(auth
+	},
+}
+
 func TestREADME_ProtectsItsPayment(t *testing.T) {
-	for name, setUp := range map[string]func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc){
-		"English": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc) {
-			//docs:block README.md r.Use(auth
-		},
-		"Chinese": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc) {
-			//docs:block README.zh-CN.md r.Use(auth
-		},
-	} {
+	for name, setUp := range readmeBlocks {
 		t.Run(name, func(t *testing.T) {
 			r := gin.New()
 			setUp(r, redisForOwnEngine(t), ginAuth, ginPay)
@@ -29,6 +36,44 @@ func TestREADME_ProtectsItsPayment(t *testing.T) {
 			get := duringWork(t, func() webResponse { return client.do(http.MethodGet, "/orders/42", "", "Idempotency-Key", "k") })
 			client.pay("Idempotency-Key", "k")
 			wantEqual(t, "a GET during the payment", get().status, http.StatusOK)
+		})
+	}
+}
+
+// The service caches its orders in the same Redis, under names such as order:42.
+func TestREADME_BesideACache(t *testing.T) {
+	for name, setUp := range readmeBlocks {
+		t.Run(name, func(t *testing.T) {
+			ctx, server := t.Context(), redistest.Start(t)
+			cache := server.Client()
+
+			// Each instance runs the block, and its requests go to the engine that it has made the default.
+			routers := [2]*gin.Engine{gin.New(), gin.New()}
+			var engines pods
+			for i, r := range routers {
+				setUp(r, server.Client(), ginAuth, ginPay)
+				engines[i] = core.Default().(*core.Locks)
+			}
+			usePods(t, engines)
+			pay := func(pod int, order string) int {
+				return send(onPod(ctx, pod), routers[pod], "/orders/"+order+"/pay", "", "User", "ada").Code
+			}
+
+			countWork(0)
+			wantError(t, cache.Set(ctx, "order:40", "unpaid", time.Hour).Err(), nil)
+			wantEqual(t, "a payment beside a cached string", pay(0, "40"), http.StatusCreated)
+			wantEqual(t, "the cached string", cache.Get(ctx, "order:40").Val(), "unpaid")
+
+			wantError(t, cache.HSet(ctx, "order:41", "state", "unpaid").Err(), nil)
+			wantEqual(t, "a payment beside a cached hash", pay(0, "41"), http.StatusCreated)
+			wantEqual(t, "the cached hash", cache.HGet(ctx, "order:41", "state").Val(), "unpaid")
+
+			second := duringWork(t, func() int {
+				wantError(t, cache.Del(ctx, "order:42").Err(), nil)
+				return pay(1, "42")
+			})
+			wantEqual(t, "a payment that clears the cache", pay(0, "42"), http.StatusCreated)
+			wantEqual(t, "a payment on the other instance meanwhile", second(), http.StatusConflict)
 		})
 	}
 }

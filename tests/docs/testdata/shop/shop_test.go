@@ -50,13 +50,23 @@ func (p pods) Resume(ctx context.Context, token string) (*core.Lease, error) {
 	return p.engine(ctx).Resume(ctx, token)
 }
 
-// startPods sets locks and the default Locker. The test fails if it leaves a lease unreleased.
+// startPods calls usePods with two new engines.
 func startPods(t *testing.T, backend core.Backend) {
 	t.Helper()
-	for i := range locks {
+	var engines pods
+	for i := range engines {
 		engine, err := core.New(backend, core.WithPrefix("shop:lock:"))
 		wantError(t, err, nil)
-		locks[i] = engine
+		engines[i] = engine
+	}
+	usePods(t, engines)
+}
+
+// usePods sets locks and the default Locker. The test fails if it leaves a lease unreleased.
+func usePods(t *testing.T, engines pods) {
+	t.Helper()
+	locks = engines
+	for _, engine := range engines {
 		t.Cleanup(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 			defer cancel()
