@@ -179,3 +179,18 @@ func TestAcquireAll_ExportsEveryKey(t *testing.T) {
 		t.Errorf("%d tokens, want 3", len(tokens))
 	}
 }
+
+// The first lease expires while a slow Locker is still returning it.
+func TestAcquireAll_LeaseIsLostOnArrival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local(), core.WithTTL(time.Second), core.WithoutRenewal())
+		slow := core.LockerFunc(func(ctx context.Context, key string, opts ...core.Option) (*core.Lease, error) {
+			if key == "a" {
+				defer time.Sleep(time.Second)
+			}
+			return locks.Acquire(ctx, key, opts...)
+		})
+		_, err := core.AcquireAll(t.Context(), slow, []string{"a", "b"})
+		wantErr(t, err, core.ErrLost)
+	})
+}

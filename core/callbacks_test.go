@@ -282,3 +282,18 @@ func TestBackend_Panics(t *testing.T) {
 		})
 	}
 }
+
+func TestBackend_PanicExtendsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, hookedBackend{core.Local(), func(call string, _ driver.Hold) error {
+			if call == "extend" {
+				panic("a bug in a hook")
+			}
+			return nil
+		}}, logTo(func([]byte) {}))
+
+		lease := acquire(t, locks, "k")
+		wantErr(t, lease.Extend(t.Context(), time.Hour), core.ErrUnavailable)
+		wantLostWithin(t, lease, core.DefaultTTL)
+	})
+}

@@ -286,3 +286,29 @@ func TestClose_FreesTheEngine(t *testing.T) {
 	})
 	runtime.KeepAlive(backend)
 }
+
+func TestClose_RenewsUntilTheRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := core.Local()
+		locks := newLocks(t, store)
+		lease := acquire(t, locks, "k")
+		go locks.Close(t.Context())
+
+		time.Sleep(2 * core.DefaultTTL)
+		wantKeyHeld(t, newLocks(t, store), "k")
+		release(t, lease)
+	})
+}
+
+func TestClose_RollsBackALateGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := core.Local()
+		locks := newLocks(t, lateReplyBackend{store, 500 * time.Millisecond})
+		result := startWaiter(t, locks)
+		must(t, locks.Close(t.Context()))
+
+		_, err := result()
+		wantErr(t, err, core.ErrClosed)
+		release(t, acquire(t, newLocks(t, store), "k"))
+	})
+}

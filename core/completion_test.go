@@ -64,3 +64,26 @@ func TestComplete_AfterLossDoesNotHideTheNewHolder(t *testing.T) {
 		release(t, lease)
 	})
 }
+
+// The result is first known only in this process, and then stored by a retry. Callers reuse their buffers.
+func TestComplete_PendingResultStaysWithItsWork(t *testing.T) {
+	for name, mode := range lockModes {
+		runInBubble(t, name, func(t *testing.T) {
+			store := core.Local()
+			link := newOutage(store)
+			locks := newLocks(t, link, mode)
+			lease := acquire(t, locks, "k", core.WithFingerprint("pay"))
+
+			link.down.Store(true)
+			buffer := []byte("paid")
+			wantErr(t, lease.Complete(t.Context(), buffer, time.Hour), core.ErrUnavailable)
+			clear(buffer)
+			clear(completedState(t, locks, "k").Result)
+			wantResultOnlyFor(t, locks, "pay", "paid")
+
+			link.down.Store(false)
+			time.Sleep(59 * time.Minute)
+			wantResultOnlyFor(t, newLocks(t, store, mode), "pay", "paid")
+		})
+	}
+}

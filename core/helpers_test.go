@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -132,4 +133,72 @@ func awaitQueued(t *testing.T, locks *core.Locks, key string) {
 		info, err := locks.Inspect(t.Context(), key)
 		return err == nil && info.Waiters == 1
 	})
+}
+
+// lockModes has the option for each lock mode.
+var lockModes = map[string]core.Option{"mutex": nil, "fair": core.WithFair(), "reader": core.WithShared(), "permit": core.WithLimit(1)}
+
+// runInBubble runs a subtest under synctest.
+func runInBubble(t *testing.T, name string, test func(t *testing.T)) {
+	t.Run(name, func(t *testing.T) { synctest.Test(t, test) })
+}
+
+// wantLostWithin waits until the lease's context ends, and checks that the lease is lost.
+func wantLostWithin(t *testing.T, lease *core.Lease, limit time.Duration) {
+	t.Helper()
+	select {
+	case <-lease.Context().Done():
+	case <-time.After(limit):
+		t.Fatalf("the lease's context is alive after %v, want it to end with ErrLost", limit)
+	}
+	wantErr(t, context.Cause(lease.Context()), core.ErrLost)
+}
+
+// startWaiter lets a caller wait for "k", and returns a function that awaits its result. It needs synctest.
+func startWaiter(t *testing.T, locks *core.Locks, opts ...core.Option) func() (*core.Lease, error) {
+	var lease *core.Lease
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		lease, err = locks.Acquire(t.Context(), "k", append(opts, core.WithWait(time.Second))...)
+	}()
+	synctest.Wait()
+
+	return func() (*core.Lease, error) {
+		<-done
+		return lease, err
+	}
+}
+
+// handOff passes a lease on "k" that was just granted to a waiter, and returns the waiter's lease.
+func handOff(t *testing.T, locks *core.Locks, lease *core.Lease, opts ...core.Option) *core.Lease {
+	t.Helper()
+	result := startWaiter(t, locks, opts...)
+	time.Sleep(time.Millisecond)
+	release(t, lease)
+
+	next, err := result()
+	must(t, err)
+	if next.Owner() != lease.Owner() {
+		t.Fatal("the lock went through the backend, want a hand-off")
+	}
+	return next
+}
+
+// takeKey gives "k" to another process, without notifying its holders.
+func takeKey(t *testing.T, store core.Backend) *core.Lease {
+	t.Helper()
+	remote := newLocks(t, store)
+	must(t, remote.ForceRelease(t.Context(), "k"))
+	return acquire(t, remote, "k")
+}
+
+// wantResultOnlyFor checks that "k" is completed, and that only callers with fingerprint get its result.
+func wantResultOnlyFor(t *testing.T, locks *core.Locks, fingerprint, result string) {
+	t.Helper()
+	wantResult(t, completedState(t, locks, "k", core.WithFingerprint(fingerprint)), result)
+	if other := completedState(t, locks, "k", core.WithFingerprint("not "+fingerprint)); !other.Mismatch || other.Result != nil {
+		t.Errorf("different work got Mismatch %v and the result %q, want true and none", other.Mismatch, other.Result)
+	}
 }

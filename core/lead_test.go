@@ -299,3 +299,16 @@ func TestLead_ChildProcess(t *testing.T) {
 		return ctx.Err()
 	}))
 }
+
+// The work stops early and returns nil, and the release succeeds.
+func TestLead_InterruptedWorkIsNotDone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		time.AfterFunc(time.Second, func() { locks.Close(t.Context()) })
+		err := core.Lead(t.Context(), locks, "k", func(ctx context.Context) error {
+			<-ctx.Done()
+			return nil
+		})
+		wantErr(t, err, core.ErrClosed)
+	})
+}

@@ -105,3 +105,41 @@ func TestExtend_LossIsStillNoticed(t *testing.T) {
 		}
 	})
 }
+
+// degradesLaterBackend is a fallback whose outage begins after a lock has been granted.
+type degradesLaterBackend struct{ core.Backend }
+
+func (b degradesLaterBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	if h.Join != "" {
+		return degradingBackend(b).Acquire(ctx, h)
+	}
+	return b.Backend.Acquire(ctx, h)
+}
+
+func (b degradesLaterBackend) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	_, err := b.Backend.Extend(ctx, h)
+	return driver.Grant{Degraded: driver.BreakerOpen}, err
+}
+
+func TestLease_BecomesDegraded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lease := acquire(t, newLocks(t, degradesLaterBackend{core.Local()}), "k")
+		wantTransferErr(t, lease, core.ErrUnavailable)
+
+		time.Sleep(core.DefaultTTL / 2)
+		if !lease.Degraded() {
+			t.Error("the lease is not degraded after a renewal by the fallback")
+		}
+		_, err := lease.Export(secret, time.Minute)
+		wantErr(t, err, core.ErrUnavailable)
+		release(t, lease)
+	})
+}
+
+func TestExtend_ReleasedBeforeTheReply(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lease := acquire(t, newLocks(t, lateReplyBackend{core.Local(), time.Second}), "k")
+		time.AfterFunc(time.Millisecond, func() { release(t, lease) })
+		wantErr(t, lease.Extend(t.Context(), time.Hour), core.ErrNotHeld)
+	})
+}

@@ -162,3 +162,11 @@ func TestOnce_PointerMarshaler(t *testing.T) {
 		}
 	}
 }
+
+func TestOnce_BackendDropsTheValue(t *testing.T) {
+	locks := newLocks(t, resultDroppingBackend{core.Local()})
+	got, err := core.Once(t.Context(), locks, "k", time.Hour, func(context.Context) (int, error) { return 42, nil })
+	if got != 42 || !errors.Is(err, core.ErrResultDropped) {
+		t.Errorf("Once returned %v, %v, want 42 and ErrResultDropped", got, err)
+	}
+}

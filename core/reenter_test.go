@@ -63,3 +63,53 @@ func TestReentry_UnderALostLease(t *testing.T) {
 		wantErr(t, err, core.ErrLost)
 	})
 }
+
+// A lease on a key of the same name is no right to the lock of another engine or prefix.
+func TestReentry_OnlyIntoTheSameLock(t *testing.T) {
+	for name, mode := range lockModes {
+		runInBubble(t, "another engine, "+name, func(t *testing.T) {
+			outer := acquire(t, newLocks(t, core.Local()), "k", mode)
+			store := core.Local()
+			takeKey(t, store)
+			_, err := newLocks(t, store).Acquire(outer.Context(), "k", mode)
+			wantErr(t, err, core.ErrNotAcquired)
+		})
+		runInBubble(t, "another prefix, "+name, func(t *testing.T) {
+			locks := newLocks(t, core.Local())
+			outer := acquire(t, locks, "k", mode)
+			acquire(t, locks, "k", core.WithPrefix("billing:"))
+			_, err := locks.Acquire(outer.Context(), "k", mode, core.WithPrefix("billing:"))
+			wantErr(t, err, core.ErrNotAcquired)
+		})
+	}
+}
+
+// A detached context still carries the lease, but does not end with it.
+func TestReentry_UnderADetachedContext(t *testing.T) {
+	runInBubble(t, "lost", func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		ctx := context.WithoutCancel(acquire(t, locks, "k").Context())
+		inner, err := locks.Acquire(ctx, "k")
+		must(t, err)
+
+		locktest.Lose(t, locks, "k")
+		wantErr(t, context.Cause(inner.Context()), core.ErrLost)
+		_, err = locks.Acquire(ctx, "k")
+		wantErr(t, err, core.ErrLost)
+	})
+	runInBubble(t, "released", func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		outer := acquire(t, locks, "k")
+		handOff(t, locks, outer)
+		_, err := locks.Acquire(context.WithoutCancel(outer.Context()), "k")
+		wantErr(t, err, core.ErrNotAcquired)
+	})
+	runInBubble(t, "closing", func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		outer := acquire(t, locks, "k")
+		go locks.Close(t.Context())
+		synctest.Wait()
+		_, err := locks.Acquire(context.WithoutCancel(outer.Context()), "k")
+		wantErr(t, err, core.ErrClosed)
+	})
+}

@@ -539,3 +539,44 @@ func TestTransfer_WaiterNoticesShorterTTL(t *testing.T) {
 		}
 	})
 }
+
+// The key is taken between the two backend calls of Transfer.
+func TestTransfer_LossFoundAtRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := core.Local()
+		lease := acquire(t, newLocks(t, lateReplyBackend{store, time.Second}), "k")
+		remote := newLocks(t, store)
+		time.AfterFunc(time.Millisecond, func() { must(t, remote.ForceRelease(t.Context(), "k")) })
+
+		wantTransferErr(t, lease, core.ErrLost)
+		wantErr(t, context.Cause(lease.Context()), core.ErrLost)
+	})
+}
+
+func TestResume_IsNotReentrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		token := transfer(t, acquire(t, locks, "k"))
+		resumed := resume(t, locks, token)
+		_, err := locks.Resume(resumed.Context(), token)
+		wantErr(t, err, core.ErrLost)
+		release(t, resumed)
+	})
+}
+
+// unfencedBackend is a Backend that issues no fencing tokens.
+type unfencedBackend struct{ core.Backend }
+
+func (b unfencedBackend) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	_, err := b.Backend.Acquire(ctx, h)
+	return driver.Grant{}, err
+}
+
+func TestResume_InventsNoFence(t *testing.T) {
+	locks := newLocks(t, unfencedBackend{core.Local()})
+	resumed := resume(t, locks, transfer(t, acquire(t, locks, "k")))
+	if resumed.Fence() != 0 {
+		t.Errorf("the resumed lease has the fence %d, want 0", resumed.Fence())
+	}
+	release(t, resumed)
+}
