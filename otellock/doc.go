@@ -35,7 +35,8 @@
 // A renewal ends with latchkit.ttl and latchkit.slack, the time left on the lease. A release ends
 // with latchkit.handoff, latchkit.transferred (by Transfer) and latchkit.overdue (core.WithMaxHold
 // has canceled the work), each if true. If the lock was lost, both have latchkit.reason, such as
-// deleted or expired. Durations are in seconds.
+// deleted or expired. Durations are in seconds. The values of error.type are listed at
+// https://github.com/latchkit/latchkit/blob/main/docs/observability/README.md#values-of-errortype.
 //
 // The events latchkit.wait.start and latchkit.wait.end enclose the wait for another holder. A link
 // has the attribute latchkit.link: acquire on a release or renewal, and holder on an acquire that

@@ -186,3 +186,14 @@ func TestHelpers_DetectBrokenInput(t *testing.T) {
 		t.Errorf("compile returned %v, %v; want a problem at docs/x.md:4", problems, err)
 	}
 }
+
+// The page names the packages with which its blocks are compiled and run.
+func TestObservabilityPage_GivesImportPaths(t *testing.T) {
+	t.Parallel()
+	page := readText(t, "docs/observability/README.md")
+	for _, name := range []string{"otelgin", "otelecho", "echootel", "otelhttp", "otelgrpc"} {
+		if !strings.Contains(page, "`"+imports[name]+"`") {
+			t.Errorf("the page lacks the import path %s", imports[name])
+		}
+	}
+}

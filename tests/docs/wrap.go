@@ -94,6 +94,7 @@ var frameworks = []struct{ name, code string }{
 	{"grpclock", `
 var (
 	order      grpclock.KeyFunc
+	user       grpclock.KeyFunc
 	methods    grpclock.Option
 	auth       grpc.UnaryServerInterceptor
 	streamAuth grpc.StreamServerInterceptor

@@ -3,11 +3,13 @@ package otellock_test
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -85,6 +87,43 @@ func TestDashboard_QueriesAreValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	promtool(t, "check", "rules", file)
+}
+
+func TestREADME_ListsErrorTypes(t *testing.T) {
+	errs := map[string]error{
+		"`ErrLost`":           core.ErrLost,
+		"`ErrUnavailable`":    core.ErrUnavailable,
+		"`ErrDenied`":         core.ErrDenied,
+		"`ErrConflict`":       core.ErrConflict,
+		"`ErrClosed`":         core.ErrClosed,
+		"`ErrTooManyWaiters`": core.ErrTooManyWaiters,
+		"`ErrInvalidKey`":     core.ErrInvalidKey,
+		"`ErrInvalidOption`":  core.ErrInvalidOption,
+		"`ErrNoLocker`":       core.ErrNoLocker,
+		"`ErrNotHeld`":        core.ErrNotHeld,
+		"`ErrReleased`":       core.ErrReleased,
+		"`ErrMaxHold`":        core.ErrMaxHold,
+		"`ErrNotAcquired`":    core.ErrNotAcquired,
+		"any other":           errors.New("never seen"),
+	}
+	_, section, _ := strings.Cut(readFile(t, "README.md"), "### Values of error.type\n")
+	_, table, _ := strings.Cut(section, "---|\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	rows := regexp.MustCompile("(?m)^[|] `(\\w+)` [|] (.+?) [|]").FindAllStringSubmatch(table, -1)
+
+	want := strings.Count(readFile(t, "../../otellock/failure.go"), "{core.Err") + 1 // and _OTHER
+	if len(rows) != want {
+		t.Errorf("README.md lists %d values of error.type, want %d", len(rows), want)
+	}
+
+	// Each error also wraps those of the later rows, because the first match counts.
+	var err error
+	for _, row := range slices.Backward(rows) {
+		err = errors.Join(err, errs[row[2]])
+		l := newFixture(t)
+		begin(l, t.Context(), order("order:42")).failed(core.AcquireEnd{Outcome: core.OutcomeError, Err: err})
+		wantAttributes(t, l.span("lock.acquire"), attrErrorType.String(row[1]))
+	}
 }
 
 func TestREADME_ExplainsPanelsAndAlerts(t *testing.T) {

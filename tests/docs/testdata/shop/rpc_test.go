@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"github.com/latchkit/latchkit/core"
@@ -160,6 +162,31 @@ func TestRPC_CallsBetweenServices(t *testing.T) {
 		wantEqual(t, "the holder's call", status.Code(err), codes.OK)
 		return nil
 	}), nil)
+}
+
+// A payment forwards its metadata to a method of the warehouse, which has the same prefix.
+func TestRPC_ForwardedIdempotencyKey(t *testing.T) {
+	startPodsOnRedis(t)
+	auth, userID := grpcAuth, func(ctx context.Context) string { return ctx.Value(grpcUserKey{}).(string) }
+	//docs:block docs/rpc.md grpclock.WithReplay(
+	shop := serveGRPC(t, server)
+
+	payWith := func(key string, warehouseSubmission grpclock.KeyFunc) codes.Code {
+		warehouse := serveGRPC(t, grpc.NewServer(grpc.ChainUnaryInterceptor(auth,
+			grpclock.UnaryServerInterceptor(warehouseSubmission, grpclock.WithLocker(locks[1]), grpclock.WithReplay(time.Hour)))))
+		work = func(ctx context.Context) error {
+			md, _ := metadata.FromIncomingContext(ctx)
+			return warehouse.conn.Invoke(metadata.NewOutgoingContext(ctx, md), "/shop.Orders/List", new(emptypb.Empty), new(emptypb.Empty))
+		}
+		return shop.pay("42", "idempotency-key", key)
+	}
+	ownSubmission := func() grpclock.KeyFunc {
+		//docs:block docs/rpc.md warehouse-key
+		return submission
+	}
+
+	wantEqual(t, "a payment with one name in both services", payWith("k1", submission), codes.InvalidArgument)
+	wantEqual(t, "a payment with a name for each", payWith("k2", ownSubmission()), codes.OK)
 }
 
 //docs:block docs/rpc.md runtime.NewServeMux(
