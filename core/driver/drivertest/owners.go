@@ -18,7 +18,7 @@ func onlyOwner(s *suite) {
 		s.wantHeld(h)
 
 		s.release(h)
-		s.wantLost(h, driver.ErrGone)
+		s.wantLost(h, driver.ErrLost) // a slow node of a RedLock may have accepted another owner
 		s.release(s.held(h.Key.Name))
 	}
 }
