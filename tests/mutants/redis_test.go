@@ -1,3 +1,84 @@
 package mutants
 
-var redisMutants = []mutant{}
+var redisMutants = []mutant{
+	{
+		"a short joined hold frees the key of the hold that it has joined",
+		[]edit{{"core/internal/redisstore/lua/acquire.lua", "ttl, state.left or 0, ", "ttl, "}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/Hold_MixedTTLs"},
+	},
+	{
+		"a join after the completion cuts the stored result short",
+		[]edit{{"core/internal/redisstore/lua/acquire.lua", ", call('PTTL', lock)))", "))"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/Hold_MixedTTLs"},
+	},
+	{
+		"an exported hold ends with the first hold that joins it",
+		[]edit{{"core/internal/redisstore/lua/acquire.lua", "now() + state.left, state.value", "deadline, state.value"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/Hold_MixedTTLs"},
+	},
+	{
+		"a hold that is granted again ends before its TTL",
+		[]edit{{"core/internal/redisstore/lua/acquire.lua", "  extendHolder(value, state, ttl)\n", ""}},
+		test{pkg: "core/internal/redisstore", name: "TestHold_KeysLastAsLongAsPromised/shared"},
+	},
+	{
+		"a short Extend cuts a reader's or a permit's hold short",
+		[]edit{{"core/internal/redisstore/lua/common.lua", "math.max(call('ZSCORE', lock, value) or 0, now() + ms)", "now() + ms"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/Hold_MixedTTLs"},
+	},
+	{
+		"a completion ends with the holders beside it",
+		[]edit{{"core/internal/redisstore/lua/release.lua", "      extendKey(keep)\n", ""}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/Hold_MixedTTLs"},
+	},
+	{
+		"a release lets the key expire with its shortest hold",
+		[]edit{{"core/internal/redisstore/lua/release.lua", "math.max(-first[2], last[2])", "math.abs(first[2])"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/Hold_MixedTTLs"},
+	},
+	{
+		"a late copy of Acquire cuts an extended timestamp lock short",
+		[]edit{{"core/internal/redisstore/lua/timestamp.lua", "math.max(left or 0, ttl)", "ttl"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Timestamp/drivertest/Hold_MixedTTLs"},
+	},
+	{
+		"a timestamp lock forgets its owner and its result after 10 s",
+		[]edit{{"core/internal/redisstore/lua/timestamp.lua", "holder, 'PX', ms + 10000", "holder, 'PX', 10000"}},
+		test{pkg: "core/internal/redisstore", name: "TestHold_KeysLastAsLongAsPromised/timestamp"},
+	},
+	{
+		"two holders of a timestamp lock get the same fencing token after the clock was set back",
+		[]edit{{"core/internal/redisstore/lua/timestamp.lua", "last + 1)\n  remember(fence)\n", "last + 1)\n"}},
+		test{pkg: "core/internal/redisstore", name: "TestFence_GrowsAheadOfTheClock/timestamp"},
+	},
+	{
+		"a lost holder's Complete succeeds, although the stored result is another's",
+		[]edit{{"core/internal/redisstore/lua/release.lua", "done == state.value or", "state.kind == 'done' or"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/Result_KeepsItsFingerprint"},
+	},
+	{
+		"a lost holder of a timestamp lock replaces another's result",
+		[]edit{{"core/internal/redisstore/lua/timestamp.lua", "and held == done", "and isDone"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Timestamp/drivertest/Result_KeepsItsFingerprint"},
+	},
+	{
+		"a plain lock that is granted again ends before its TTL",
+		[]edit{{"core/internal/redisstore/acquire.go", "isOwn && setErr == nil && ", "isOwn && "}},
+		test{pkg: "core/internal/redisstore", name: "TestHold_KeysLastAsLongAsPromised/plain"},
+	},
+	{
+		"any caller releases another owner's lock",
+		[]edit{{"core/internal/redisstore/lua/release.lua", "redis.pcall('GET', lock) == value", "type(redis.pcall('GET', lock)) == 'string'"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/OnlyTheOwnerReleasesOrExtends"},
+	},
+	{
+		"any caller extends another owner's lock",
+		[]edit{{"core/internal/redisstore/lua/extend.lua", "try('GET', lock) == value and", "try('GET', lock) and"}},
+		test{pkg: "core/internal/redisstore", name: "TestConformance_Server/drivertest/OnlyTheOwnerReleasesOrExtends"},
+	},
+	{
+		"fencing tokens go back with the server's clock",
+		[]edit{{"core/internal/redisstore/lua/acquire.lua", "math.max(micros(), last + 1)", "micros()"}},
+		test{pkg: "core/internal/redisstore", name: "TestFence_GrowsAheadOfTheClock/plain"},
+	},
+}

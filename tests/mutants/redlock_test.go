@@ -1,3 +1,34 @@
 package mutants
 
-var redlockMutants = []mutant{}
+var redlockMutants = []mutant{
+	{
+		"Complete succeeds with the result on a minority of the nodes",
+		[]edit{{"core/internal/redlock/release.go", " && !completes", ""}},
+		test{pkg: "core/internal/redlock", name: "TestMajority_DecidesEachCall"},
+	},
+	{
+		"Release succeeds although a majority may still have the hold",
+		[]edit{{"core/internal/redlock/release.go", "held+lost >= r.quorum", "held+lost > 0"}},
+		test{pkg: "core/internal/redlock", name: "TestMajority_DecidesEachCall"},
+	},
+	{
+		"a result that the majority has rejected is replayed",
+		[]edit{{"core/internal/redlock/release.go", "released && completes", "completes"}},
+		test{pkg: "core/internal/redlock", name: "TestRelease_LostHolderStoresNoResult"},
+	},
+	{
+		"an extended hold outlasts the quarantine of the nodes that lose it",
+		[]edit{{"core/internal/redlock/extend.go", "r.checkSupported(h)", "r.configErr"}},
+		test{pkg: "core/internal/redlock", name: "TestExtend_BeyondMaxTTL"},
+	},
+	{
+		"a lock is granted with a fencing token that the next one may not exceed",
+		[]edit{{"core/internal/redlock/fence.go", "err = r.extend(ctx, h, deadline)", "_ = r.extend(ctx, h, deadline)"}},
+		test{pkg: "core/internal/redlock", name: "TestMajority_MustReceiveTheFence"},
+	},
+	{
+		"a lease is lost when a minority of the nodes lose their data",
+		[]edit{{"core/internal/redlock/broadcast.go", "nodes > len(r.nodes)-r.quorum", "nodes >= len(r.nodes)-r.quorum"}},
+		test{pkg: "core/internal/redlock", name: "TestMajority_DecidesEachCall"},
+	},
+}
