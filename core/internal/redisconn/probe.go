@@ -98,7 +98,7 @@ func connect(dial dialFunc) (net.Conn, error) {
 			case result <- d:
 			case <-ctx.Done():
 				if d.err == nil {
-					_ = d.conn.Close()
+					_ = callClient(d.conn.Close)
 				}
 			}
 		}()
@@ -207,7 +207,7 @@ func newSeedHealth(o *redis.ClusterOptions) *health {
 			go func() {
 				conn, err := connect(func(ctx context.Context) (net.Conn, error) { return dialer(ctx, "tcp", addr) })
 				if err == nil {
-					_ = conn.Close()
+					_ = callClient(conn.Close)
 				}
 				refuses <- err != nil && !isTimeout(err) && resultOf(err).state == stateDown
 			}()

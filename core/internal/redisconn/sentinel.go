@@ -89,7 +89,10 @@ func (m *sentinelMaster) probe() probeResult {
 
 	lastKnown := make(chan probeResult, 1)
 	if addr := m.addr.Load(); addr != nil {
-		go func() { lastKnown <- m.pingDirectly(*addr) }()
+		go func() {
+			defer close(lastKnown)
+			guard.Call("Redis client", func() { lastKnown <- m.pingDirectly(*addr) })
+		}()
 	} else {
 		lastKnown <- probeResult{}
 	}
