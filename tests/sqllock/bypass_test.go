@@ -12,6 +12,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gin-gonic/gin"
 	"github.com/redis/go-redis/v9"
@@ -151,12 +152,17 @@ func TestPayOrder_FailsOpen(t *testing.T) {
 
 // fenceUnder calls Fence without a lease in a handler behind middlewares, and commits.
 func fenceUnder(db *database, middlewares ...gin.HandlerFunc) error {
+	return fenceLeaseUnder(db, nil, middlewares...)
+}
+
+// fenceLeaseUnder is like fenceUnder, and passes lease to Fence.
+func fenceLeaseUnder(db *database, lease *core.Lease, middlewares ...gin.HandlerFunc) error {
 	err := errors.New("the handler did not run")
 	router := gin.New()
 	router.Use(middlewares...)
 	router.POST("/orders/:order", func(c *gin.Context) {
 		tx := db.begin()
-		if err = sqllock.Fence(c.Request.Context(), tx.in, nil); err == nil {
+		if err = sqllock.Fence(c.Request.Context(), tx.in, lease); err == nil {
 			err = tx.commit()
 		}
 	})
@@ -196,6 +202,33 @@ func TestFence_NilLease(t *testing.T) {
 		db.wantRows("latchkit", 1)
 		if fence := db.queryInt(`SELECT fence FROM latchkit`); int64(fence) != lease.Fence() {
 			t.Errorf("recorded token %d, want %d", fence, lease.Fence())
+		}
+	})
+}
+
+func TestFence_FailsOpen(t *testing.T) {
+	gin.SetMode(gin.ReleaseMode)
+	t.Parallel()
+	failedOpen := ginlock.ByParam("order", ginlock.WithFailOpen(), ginlock.WithLocker(adaptertest.RefusingLocker(core.ErrUnavailable)))
+
+	t.Run("checks an outer lease", func(t *testing.T) {
+		db, outer := newDatabase(t, "sqlite").withTables(), acquire(t, newLocks(t), "account:7")
+		must(t, fenceLeaseUnder(db, outer, failedOpen))
+		must(t, outer.Release(t.Context()))
+		wantError(t, fenceLeaseUnder(db, outer, failedOpen), core.ErrLost)
+	})
+
+	t.Run("keeps the recorded token", func(t *testing.T) {
+		db := newDatabase(t, "sqlite").withTables()
+		must(t, fenceLeaseUnder(db, acquire(t, newLocks(t), "order:42")))
+		must(t, fenceUnder(db, failedOpen))
+		db.wantExpiry(31 * 24 * time.Hour)
+		db.wantSwept(0)
+	})
+
+	t.Run("cannot lock the row", func(t *testing.T) {
+		if err := fenceUnder(newDatabase(t, "sqlite"), failedOpen); err == nil || !strings.Contains(err.Error(), "Dialect.Schema") {
+			t.Errorf("got error %v without the table, want one that names Dialect.Schema", err)
 		}
 	})
 }

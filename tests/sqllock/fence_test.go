@@ -5,6 +5,7 @@ package sqllock_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	"github.com/latchkit/latchkit/sqllock"
 )
 
@@ -190,6 +192,51 @@ func TestFence_UnusableLease(t *testing.T) {
 		db.wantRolledBack(tx)
 	}
 	db.wantRows("latchkit", 0)
+}
+
+// Close renews a lease until it is released, but its holder has been told to stop.
+func TestFence_DuringClose(t *testing.T) {
+	t.Parallel()
+	db, locks := newDatabase(t, "sqlite").withTables(), newLocks(t)
+	lease := acquire(t, locks, "order:42")
+	go locks.Close(context.Background())
+	<-lease.Context().Done()
+
+	tx := db.begin()
+	wantError(t, sqllock.Fence(t.Context(), tx.in, lease), core.ErrLost)
+	db.wantRolledBack(tx)
+}
+
+// A lease that a fallback carries through an outage keeps its fencing token.
+func TestFence_DegradedLeaseWithAToken(t *testing.T) {
+	t.Parallel()
+	db, server := newDatabase(t, "postgres").withTables(), redistest.Start(t)
+	rdb := server.NewClient(func(o *redis.Options) { o.DialerRetries = 1 })
+	locks := newLocksOn(t, fallback.Wrap(core.Redis(rdb), fallback.WithLogger(slog.New(slog.DiscardHandler))))
+	lease := acquire(t, locks, "order:42")
+
+	first, waiting := db.begin(), db.begin()
+	must(t, sqllock.Fence(t.Context(), first.in, lease))
+	fence := async(func() (struct{}, error) { return struct{}{}, sqllock.Fence(t.Context(), waiting.in, lease) })
+	db.waitUntilBlocked()
+
+	server.Kill()
+	testwait.Until(t, "a renewal by the fallback", func() bool {
+		return !errors.Is(lease.Extend(t.Context(), 2*time.Hour), core.ErrUnavailable)
+	})
+	if !lease.Degraded() || lease.Fence() <= 0 || lease.Remaining() == 0 {
+		t.Fatalf("got Degraded %v, the fencing token %d and %v left, want a live, degraded lease with a token",
+			lease.Degraded(), lease.Fence(), lease.Remaining())
+	}
+
+	must(t, first.commit())
+	_, err := fence()
+	wantError(t, err, core.ErrLost, core.ErrUnavailable)
+	db.wantRolledBack(waiting)
+
+	later := db.begin()
+	wantError(t, sqllock.Fence(t.Context(), later.in, lease), core.ErrLost, core.ErrUnavailable)
+	db.wantRolledBack(later)
 }
 
 func TestFence_LeaseOutlivesItsContext(t *testing.T) {

@@ -244,6 +244,39 @@ func TestOnce_Fingerprints(t *testing.T) {
 	})
 }
 
+// PostgreSQL reads the record in another way under SERIALIZABLE.
+func TestOnce_MismatchAtEveryIsolationLevel(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, db *database) {
+		s := sqllock.Submission{Key: "a", Fingerprint: "amount=5", Keep: time.Hour}
+		db.wantReceipt(s, "first", "first")
+
+		s.Fingerprint = "amount=5000"
+		for _, level := range db.isolationLevels() {
+			if got, err := db.chargeAndCommit(level, s, "second"); !errors.Is(err, sqllock.ErrMismatch) {
+				t.Errorf("%v: another request under the key got %q, %v; want ErrMismatch", level, got, err)
+			}
+		}
+	})
+}
+
+func TestOnce_FirstCallerGetsTheDecodedValue(t *testing.T) {
+	t.Parallel()
+	type payment struct {
+		Receipt string
+		Card    string `json:"-"`
+	}
+
+	db := newDatabase(t, "sqlite").withTables()
+	for _, caller := range []string{"the first caller", "the retry"} {
+		tx := db.begin()
+		got, err := sqllock.Once(t.Context(), tx.in, submission("a"), func() (payment, error) { return payment{"paid", "visa"}, nil })
+		must(t, errors.Join(err, tx.commit()))
+		if want := (payment{Receipt: "paid"}); got != want {
+			t.Errorf("%s got %+v, want %+v", caller, got, want)
+		}
+	}
+}
+
 // onceOf returns a call of Once whose function returns value.
 func onceOf[T any](s sqllock.Submission, value T) func(sqllock.Tx) error {
 	return func(in sqllock.Tx) error {
@@ -366,6 +399,22 @@ func TestOnce_RolledBackOnTheServer(t *testing.T) {
 			t.Errorf("got error %v", err)
 		}
 		db.wantRows("latchkit WHERE result IS NOT NULL", 0)
+	})
+}
+
+// The rollback frees the key, so a retry can commit while the first function still runs.
+func TestOnce_RolledBackAndOvertaken(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, db *database) {
+		tx := db.begin()
+		_, err := sqllock.Once(t.Context(), tx.in, submission("a"), func() (string, error) {
+			must(t, tx.exec("ROLLBACK"))
+			db.wantReceipt(submission("a"), "retry", "retry")
+			return "lost", nil
+		})
+		if err == nil || !strings.Contains(err.Error(), "rolled back") {
+			t.Errorf("got error %v, want one that reports the rollback", err)
+		}
+		db.wantReceipt(submission("a"), "again", "retry")
 	})
 }
 
