@@ -117,3 +117,33 @@ func TestQueue_DialFailsAtTheDeadline(t *testing.T) {
 		}
 	})
 }
+
+// The engine rolls an attempt back unless it fails with ErrUnsent. A grant to such an attempt would
+// lock its key for a whole TTL.
+func TestQueue_UnsentCallIsNeverSent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &queue{workers: maxConnections}
+		_, err := q.do(&call{lane: acquireLane, arguments: arguments{Key: "abandoned"}}, time.Now().Add(callTimeout))
+		if !errors.Is(err, driver.ErrUnsent) {
+			t.Errorf("the call got error %v, want ErrUnsent", err)
+		}
+		q.wantBatches(t, "")
+	})
+}
+
+// A call that has waited in the queue reaches its deadline before its statement times out.
+func TestQueue_SentCallIsInconclusive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := &queue{workers: maxConnections}
+		time.AfterFunc(queueTimeout/2, func() {
+			q.mu.Lock()
+			defer q.mu.Unlock()
+			q.wantBatches(t, "sent")
+		})
+
+		_, err := q.do(&call{lane: acquireLane, arguments: arguments{Key: "sent"}}, time.Now().Add(callTimeout))
+		if !errors.Is(err, driver.ErrInconclusive) || errors.Is(err, driver.ErrUnsent) {
+			t.Errorf("the call got error %v, want ErrInconclusive and not ErrUnsent", err)
+		}
+	})
+}
