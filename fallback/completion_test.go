@@ -254,3 +254,52 @@ func TestComplete_InTwoProcessesKeepsLongerTime(t *testing.T) {
 		}
 	})
 }
+
+// A request fails, and a corrected one succeeds under the same key.
+func TestComplete_ResultKeepsItsFingerprint(t *testing.T) {
+	for name, c := range map[string]struct{ grantedLocally, completedLocally bool }{
+		"held through the outage": {},
+		"granted in the outage":   {grantedLocally: true},
+		"completed in the outage": {completedLocally: true},
+		"both in the outage":      {grantedLocally: true, completedLocally: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) {
+				s := newStore()
+				b := fallback.Wrap(s)
+				locks := newEngine(t, b)
+				failed := acquire(t, locks, "k", core.WithFingerprint("failed"))
+				if c.grantedLocally {
+					openBreaker(t, s, locks, down)
+				}
+				release(t, failed)
+				corrected := acquire(t, locks, "k", core.WithFingerprint("corrected"))
+
+				openBreaker(t, s, locks, down)
+				s.restart()
+				if !c.completedLocally {
+					closeBreaker(t, s, locks)
+				}
+				if err := corrected.Complete(t.Context(), []byte("paid"), time.Hour); err != nil {
+					t.Fatal(err)
+				}
+
+				wantResultOfCorrected := func(who string, locks *core.Locks) {
+					t.Helper()
+					var busy *core.NotAcquiredError
+					_, err := locks.Acquire(t.Context(), "k", core.WithFingerprint("corrected"))
+					if !errors.As(err, &busy) || busy.Mismatch || string(busy.Result) != "paid" {
+						t.Errorf("%s: the retry of the corrected request got %v, want its result", who, err)
+					}
+					_, err = locks.Acquire(t.Context(), "k", core.WithFingerprint("failed"))
+					if !errors.As(err, &busy) || !busy.Mismatch {
+						t.Errorf("%s: the retry of the failed request got %v, want a mismatch", who, err)
+					}
+				}
+				wantResultOfCorrected("this process", newEngine(t, b))
+				closeBreaker(t, s, locks)
+				wantResultOfCorrected("another process", newEngine(t, s))
+			})
+		})
+	}
+}

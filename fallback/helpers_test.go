@@ -30,6 +30,14 @@ func openBreaker(t *testing.T, s *store, locks *core.Locks, f fault) {
 	s.set("", f)
 }
 
+// closeBreaker ends the outage, and waits until the engine has learned what the resync found.
+func closeBreaker(t *testing.T, s *store, locks *core.Locks) {
+	t.Helper()
+	s.set("", none)
+	wantState(t, locks, "", "closed")
+	synctest.Wait()
+}
+
 func heapSize() int64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -79,6 +87,15 @@ func onFakeClock(t *testing.T, fn func(t *testing.T)) {
 	})
 }
 
+// inEachMode runs fn on a fake clock for each lock mode, as subtests of name.
+func inEachMode(t *testing.T, name string, fn func(t *testing.T, mode core.Option)) {
+	for modeName, mode := range map[string]core.Option{"exclusive": nil, "shared": core.WithShared(), "semaphore": core.WithLimit(2)} {
+		t.Run(name+"/"+modeName, func(t *testing.T) {
+			onFakeClock(t, func(t *testing.T) { fn(t, mode) })
+		})
+	}
+}
+
 func newEngine(t testing.TB, b core.Backend, opts ...core.Option) *core.Locks {
 	t.Helper()
 	locks, err := core.New(b, opts...)
@@ -100,6 +117,16 @@ func acquire(t testing.TB, locks *core.Locks, key string, opts ...core.Option) *
 		t.Fatal(err)
 	}
 	return lease
+}
+
+// extend calls Extend with each of ttls.
+func extend(t *testing.T, lease *core.Lease, ttls ...time.Duration) {
+	t.Helper()
+	for _, ttl := range ttls {
+		if err := lease.Extend(t.Context(), ttl); err != nil {
+			t.Fatal(err)
+		}
+	}
 }
 
 func release(t testing.TB, lease *core.Lease) {
