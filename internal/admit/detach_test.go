@@ -2,9 +2,12 @@ package admit
 
 import (
 	"context"
+	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/locktest"
 )
 
@@ -39,5 +42,26 @@ func TestRelease_LeavesNothingInALongLivedContext(t *testing.T) {
 		if ctx.watchers != 0 {
 			t.Errorf("%s: %d functions still wait for the context, want 0", name, ctx.watchers)
 		}
+	}
+}
+
+func TestEnter_DetachedHandlerEndsWithAnOuterLease(t *testing.T) {
+	const maxHold = time.Minute
+	for want, endLease := range map[error]func(*testing.T, *core.Locks){
+		core.ErrLost:    func(t *testing.T, locks *core.Locks) { locktest.Lose(t, locks, payment.Key) },
+		core.ErrMaxHold: func(*testing.T, *core.Locks) { time.Sleep(maxHold) },
+		core.ErrClosed:  func(_ *testing.T, locks *core.Locks) { go func() { _ = locks.Close(context.Background()) }() },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			locks := locktest.New(t, core.WithMaxHold(maxHold))
+			outer := enter(t, t.Context(), &Guard{Locker: locks}, payment)
+			inner := enter(t, outer.Context(), &Guard{Locker: locktest.New(t), Replay: time.Hour}, Request{Key: "submission"})
+
+			endLease(t, locks)
+			synctest.Wait()
+			if cause := context.Cause(inner.Context()); !errors.Is(cause, want) {
+				t.Errorf("the cause of the handler's context is %v, want %v", cause, want)
+			}
+		})
 	}
 }

@@ -12,16 +12,6 @@ import (
 	"github.com/latchkit/latchkit/core/locktest"
 )
 
-func enter(t *testing.T, ctx context.Context, g *Guard, r Request) *Admission {
-	t.Helper()
-	admission, rejection := g.Enter(ctx, r)
-	if rejection != nil {
-		t.Fatalf("Enter was rejected: %v", rejection)
-	}
-	t.Cleanup(admission.Release)
-	return admission
-}
-
 func TestConclude(t *testing.T) {
 	whole, partial := func() []byte { return []byte("response") }, func() []byte { return nil }
 	declined, mismatch := errors.New("declined"), fmt.Errorf("pay: %w", ErrMismatch)
@@ -123,4 +113,37 @@ func TestSubmissionOf(t *testing.T) {
 	if got := SubmissionOf(plain.Context()); got != (Submission{}) {
 		t.Errorf("without replay: the submission is %+v, want none", got)
 	}
+}
+
+// A third lock rejects the request, and its error handler responds with 303.
+func TestMarkRejected_ReachesEveryAdmission(t *testing.T) {
+	locks, submission := locktest.New(t), Request{Key: "submission"}
+	replay, cooldown := &Guard{Locker: locks, Replay: time.Hour}, &Guard{Locker: locks, Cooldown: time.Hour}
+	outer := mustEnter(t, t.Context(), replay, submission)
+	inner := mustEnter(t, outer.Context(), cooldown, payment)
+
+	MarkRejected(inner.Context())
+	for _, admission := range []*Admission{inner, outer} {
+		admission.Conclude(Report{Reply: OtherReply, Accepted: true})
+		admission.Release()
+	}
+
+	wantReason(t, "the retry at the outer lock", replay, submission, admitted)
+	wantReason(t, "the retry at the inner lock", cooldown, payment, admitted)
+}
+
+func TestEnter_ResponseBelongsToTheCorrectedRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &Guard{Locker: locktest.New(t), Replay: time.Hour}
+		failed, corrected := Request{Key: "k", Fingerprint: "failed"}, Request{Key: "k", Fingerprint: "corrected"}
+		concludeAndRelease(mustEnter(t, t.Context(), g, failed), false, []byte("declined"))
+		concludeAndRelease(mustEnter(t, t.Context(), g, corrected), true, []byte("paid"))
+
+		if _, got := g.Enter(t.Context(), corrected); got == nil || string(got.Stored) != "paid" {
+			t.Errorf("the retry of the corrected request got %+v, want its response", got)
+		}
+		if _, got := g.Enter(t.Context(), failed); got == nil || got.Reason != Mismatch || got.Stored != nil {
+			t.Errorf("the retry of the failed request got %+v, want a mismatch without a response", got)
+		}
+	})
 }

@@ -1,3 +1,62 @@
 package mutants
 
-var admissionMutants = []mutant{}
+var admissionMutants = []mutant{
+	{
+		"a retry runs again before the period of WithReplay has ended",
+		[]edit{{"internal/admit/admission.go", "a.releaseLeases(response, a.guard.Replay)",
+			"a.releaseLeases(response, min(a.guard.Replay, time.Hour))"}},
+		test{pkg: "internal/admit", name: "TestRelease_KeepsTheKeyForItsWholePeriod"},
+	},
+	{
+		"after MarkDone under a short cooldown the key is never released",
+		[]edit{{"internal/admit/admission.go", " && a.guard.Cooldown >= minResultKeep", ""}},
+		test{pkg: "internal/admit", name: "TestRelease_KeepsTheKeyForItsWholePeriod"},
+	},
+	{
+		"under a cooldown the resource's lock ignores WithAcquire",
+		[]edit{{"internal/admit/guard.go", "second, \"\", !r.OverBudget, options)", "second, \"\", !r.OverBudget, nil)"}},
+		test{pkg: "internal/admit", name: "TestCooldown_BothKeysHaveTheTTL"},
+	},
+	{
+		"a timeout frees the key of a handler that is still running",
+		[]edit{{"internal/admit/admission.go", "if isLoss(context.Cause(a.ctx)) && timer.Stop() {", "if timer.Stop() {"}},
+		test{pkg: "internal/admit", name: "TestAbandon_KeepsTheResourceForItsTTL"},
+	},
+	{
+		"a detached handler continues after an outer lease has reached its maximum time",
+		[]edit{{"internal/admit/admission.go", "!confirmed.Load() || isLoss(cause)", "!confirmed.Load() || errors.Is(cause, core.ErrLost)"}},
+		test{pkg: "internal/admit", name: "TestEnter_DetachedHandlerEndsWithAnOuterLease"},
+	},
+	{
+		"a route that refuses degraded locks runs with a degraded lock on its resource",
+		[]edit{{"internal/admit/admission.go", "if g.RefuseDegraded && lease.Degraded() {",
+			"if i == 0 && g.RefuseDegraded && lease.Degraded() {"}},
+		test{pkg: "internal/admit", name: "TestRefuseDegraded_EitherKeyOfACooldown"},
+	},
+	{
+		"a route that refuses degraded locks responds busy while a breaker is half-open",
+		[]edit{{"internal/admit/admission.go", "b.State != \"closed\"", "b.State == \"open\""}},
+		test{pkg: "internal/admit", name: "TestRefuseDegraded_TakenKey"},
+	},
+	{
+		"a route that refuses degraded locks replays nothing while any breaker is open",
+		[]edit{{"internal/admit/admission.go", " && !held.Completed", ""}},
+		test{pkg: "internal/admit", name: "TestRefuseDegraded_TakenKey"},
+	},
+	{
+		"the outermost of three locks takes the rejection by the innermost for a success",
+		[]edit{{"internal/admit/outcome.go", "for a := findAdmission(ctx); a != nil; a = admissionOf(a.outer) {",
+			"if a := findAdmission(ctx); a != nil {"}},
+		test{pkg: "internal/admit", name: "TestMarkRejected_ReachesEveryAdmission"},
+	},
+	{
+		"under WithFingerprint a DELETE gets the response to a PUT",
+		[]edit{{"internal/admit/web/fingerprint.go", "[]byte(\"custom\"), []byte(r.Method), ", "[]byte(\"custom\"), "}},
+		test{pkg: "internal/admit/web", name: "TestFingerprint_CoversMethodAndPath/custom"},
+	},
+	{
+		"the upload of a file under another name gets the response to the first",
+		[]edit{{"internal/admit/web/fingerprint.go", "[]byte(field), []byte(header.Filename), ", "[]byte(field), "}},
+		test{pkg: "internal/admit/web", name: "TestFingerprint_CoversParsedFiles"},
+	},
+}

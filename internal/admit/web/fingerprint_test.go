@@ -1,6 +1,7 @@
 package web
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -31,6 +32,68 @@ func TestFingerprint_IsStable(t *testing.T) {
 			t.Errorf("%s: %s, %v; want %s", r.Header.Get("Content-Type"), got, err, want)
 		}
 	}
+}
+
+// constantFingerprint is a RequestReader whose fingerprint function returns one value for all requests.
+type constantFingerprint struct{ keyReader }
+
+func (constantFingerprint) FingerprintValue() (string, error) { return "amount:5", nil }
+
+// wantDistinct fails if one of requests would be taken for a retry of another.
+func wantDistinct(t *testing.T, mode FingerprintMode, requests map[string]*http.Request) {
+	t.Helper()
+	settings := withReplay()
+	settings.Fingerprint = mode
+
+	names := map[string]string{} // by fingerprint
+	for name, r := range requests {
+		request, err := read(t, settings, r, constantFingerprint{constantKey})
+		if err != nil {
+			t.Fatalf("%s: %v", name, err)
+		}
+		if other, ok := names[request.Fingerprint]; ok {
+			t.Errorf("%q and %q have the same fingerprint, want different ones", name, other)
+		}
+		names[request.Fingerprint] = name
+	}
+}
+
+func TestFingerprint_CoversMethodAndPath(t *testing.T) {
+	request := func(method, strippedPrefix, path string) *http.Request {
+		r := httptest.NewRequest(method, strippedPrefix+path, nil)
+		r.URL.Path = path
+		return r
+	}
+
+	for name, mode := range map[string]FingerprintMode{"default": DefaultFingerprint, "custom": CustomFingerprint} {
+		t.Run(name, func(t *testing.T) {
+			wantDistinct(t, mode, map[string]*http.Request{
+				"the first":       request(http.MethodPut, "/shop", "/orders/1"),
+				"another method":  request(http.MethodDelete, "/shop", "/orders/1"),
+				"another path":    request(http.MethodPut, "/shop", "/orders/2"),
+				"another service": request(http.MethodPut, "/refunds", "/orders/1"),
+			})
+		})
+	}
+}
+
+func TestFingerprint_CoversParsedFiles(t *testing.T) {
+	upload := func(field, filename, content string) *http.Request {
+		body := fmt.Sprintf("--b\r\nContent-Disposition: form-data; name=%q; filename=%q\r\n\r\n%s\r\n--b--\r\n", field, filename, content)
+		r := httptest.NewRequest(http.MethodPost, "/files", strings.NewReader(body))
+		r.Header.Set("Content-Type", "multipart/form-data; boundary=b")
+		if err := r.ParseMultipartForm(1 << 10); err != nil {
+			t.Fatal(err)
+		}
+		return r
+	}
+
+	wantDistinct(t, DefaultFingerprint, map[string]*http.Request{
+		"the first":     upload("invoice", "a.txt", "1"),
+		"another field": upload("receipt", "a.txt", "1"),
+		"another name":  upload("invoice", "b.txt", "1"),
+		"other content": upload("invoice", "a.txt", "2"),
+	})
 }
 
 func TestFingerprint_ConsumedBody(t *testing.T) {
