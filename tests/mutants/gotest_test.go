@@ -91,10 +91,7 @@ var (
 	message = regexp.MustCompile(`(?m)^ +(\w+\.go:\d+|BROKEN): .*`)
 )
 
-// lastMessage returns the line of a failed test's output that most likely says what it has found.
-func lastMessage(output string) string {
-	if messages := message.FindAllString(output, -1); messages != nil {
-		return strings.TrimSpace(messages[len(messages)-1])
-	}
-	return crash.FindString(output)
+// summarize returns the first messages of a failed test, which say what it has found.
+func summarize(output string) string {
+	return strings.Join(append(message.FindAllString(output, 3), crash.FindAllString(output, 1)...), "\n")
 }

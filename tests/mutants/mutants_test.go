@@ -54,7 +54,7 @@ func TestMutantsAreFound(t *testing.T) {
 				if got != failed {
 					t.Fatalf("with the mutant, %s %s, want it to fail:\n%s", m.foundBy.name, got, output)
 				}
-				t.Logf("%s: %s", m.foundBy.name, lastMessage(output))
+				t.Logf("%s failed:\n%s", m.foundBy.name, summarize(output))
 			})
 		}
 	}
