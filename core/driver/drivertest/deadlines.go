@@ -68,7 +68,11 @@ func mixedTTLs(s *suite) {
 		}
 	}
 
+	// A backend may round its deadlines up, so wait until it has ended a short hold that began last.
+	s.acquire(withTTL(s.hold("last"), short))
 	time.Sleep(short * 3 / 2)
+	s.pollUntilGranted(s.hold("last"))
+
 	for _, check := range checks {
 		check()
 	}
@@ -89,7 +93,8 @@ func extendByMore(s *suite, h driver.Hold) (check func()) {
 	return func() { s.wantHeld(h) }
 }
 
-// repeatAfterExtend lets a copy of the Acquire arrive late. It must not undo the Extend.
+// repeatAfterExtend lets a copy of the Acquire arrive late. It must not undo the Extend, which has
+// promised that the hold lasts at least its TTL.
 func repeatAfterExtend(s *suite, h driver.Hold) (check func()) {
 	if check = extendByMore(s, h); check == nil {
 		return nil
@@ -194,6 +199,7 @@ func completeForLonger(s *suite, h driver.Hold) (check func()) {
 	return func() { s.wantCompleted(h, nil) }
 }
 
+// completeTwice checks that the key stays completed for the first After.Keep.
 func completeTwice(s *suite, h driver.Hold) (check func()) {
 	if h.Kind == driver.Exclusive { // a joined hold never completes the key
 		return nil
