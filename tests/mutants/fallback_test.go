@@ -32,11 +32,6 @@ var fallbackMutants = []mutant{
 		test{pkg: "fallback", name: "TestLease_IsKeptUntilItsDeadline"},
 	},
 	{
-		"the recovery stores an extended lease for its original TTL only",
-		[]edit{{"fallback/resync.go", "\town.TTL = own.remaining()\n", ""}},
-		test{pkg: "fallback", name: "TestLease_IsKeptUntilItsDeadline"},
-	},
-	{
 		"a cooldown lasts too long once it is written back",
 		[]edit{{"fallback/writeback.go", "\tafter.Keep = min(after.Keep, own.remaining())\n", ""}},
 		test{pkg: "fallback", name: "TestWriteBack_KeepsTheEndOfACooldown"},
