@@ -278,6 +278,9 @@ storm: servers ## Submit payments through sqllock under faults for STORM (40s)
 sim: ## Run the engine under faults in simulated time for SIM (1m); SEED repeats one run
 	$(RUN_TESTS) TestSimulation ./core/internal/sim -count=1 -timeout 0 -v -sim.from 0 -sim.for $(SIM) -sim.seed "$(SEED)"
 
+# Most of the time goes into compiling the library again for each mutant.
 .PHONY: mutants
+mutants: export GOFLAGS := $(USER_FLAGS) '-gcflags=github.com/latchkit/latchkit/...=-l -dwarf=false'
+mutants: export GOGC := 400
 mutants: servers ## Check that the tests find deliberate bugs; ONLY=words selects by name, and ONLY=pglock: an area
 	$(RUN_TESTS) '$(if $(ONLY),,TestOutcomes) TestMutantsAreFound/.*$(if $(ONLY),($(subst $(SPACE),_,$(ONLY))).*)' ./tests/mutants -count=1 -timeout 0 -v -mutants.run

@@ -43,18 +43,18 @@ func TestMutantsAreFound(t *testing.T) {
 					return
 				}
 
-				if !slices.Contains(passing, m.foundBy) {
-					if got, output := m.foundBy.run(t, ""); got != passed {
-						t.Fatalf("without the mutant, %s %s, want it to pass:\n%s", m.foundBy.name, got, output)
-					}
-					passing = append(passing, m.foundBy)
-				}
-
 				got, output := m.foundBy.run(t, overlay)
 				if got != failed {
 					t.Fatalf("with the mutant, %s %s, want it to fail:\n%s", m.foundBy.name, got, output)
 				}
 				t.Logf("%s failed:\n%s", m.foundBy.name, summarize(output))
+
+				if control := inFailedWorld(m.foundBy, output); !slices.Contains(passing, control) {
+					if got, output := control.run(t, ""); got != passed {
+						t.Fatalf("without the mutant, %s %s, want it to pass:\n%s", control.name, got, output)
+					}
+					passing = append(passing, control)
+				}
 			})
 		}
 	}

@@ -1,11 +1,24 @@
 package mutants
 
-// simulation returns the simulation of the worlds that the flag selects, or of all if it is empty.
+import "regexp"
+
+// simulation returns the simulation with a further flag, which may be empty.
 func simulation(flag string) test {
 	return test{
 		pkg: "core/internal/sim", name: "TestSimulation", flags: "-sim.for=3m " + flag,
 		report: `BROKEN: |(?m)^panic: a callback panics`,
 	}
+}
+
+var failedSeed = regexp.MustCompile(`seed (\d+) breaks, after`)
+
+// inFailedWorld limits a simulation to the world that has failed in output, because without the mutant
+// it would search for its whole time. It returns any other test unchanged.
+func inFailedWorld(tt test, output string) test {
+	if seed := failedSeed.FindStringSubmatch(output); seed != nil {
+		tt.flags = "-sim.seed=" + seed[1]
+	}
+	return tt
 }
 
 // simulationMutants test the simulation's checker and its choice of faults.
@@ -117,7 +130,7 @@ var simulationMutants = []mutant{
 			{"core/trace_emit.go", "guard.Call(\"Tracer.HoldStart\", func() { w.tracer.HoldStart(t.hold.start) })",
 				"w.tracer.HoldStart(t.hold.start)"},
 		},
-		simulation(""),
+		simulation("-sim.for=15s"), // a crash names no world
 	},
 	{
 		"a blocked Tracer delays renewal",
