@@ -97,7 +97,7 @@ func (h *health) currentProbe() *probeRun {
 	go func() {
 		defer close(run.done)
 		var result probeResult
-		guard.Call("Redis client", func() { result = h.probe() })
+		tryClient(func() { result = h.probe() })
 		if result.latency > 0 {
 			h.latency.Store(int64(result.latency))
 			h.probeTime.Store(int64(time.Since(run.started)))

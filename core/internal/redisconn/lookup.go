@@ -131,7 +131,7 @@ func (c *cluster) lookUpSlots(client *redis.ClusterClient) error {
 		// The first lookup is slow, but the client may know the slots from the service's own commands.
 		// An error shows nothing, because it may concern only the master of this key.
 		if started == 1 && !c.loaded.Load() {
-			go guard.Call("Redis client", func() {
+			go tryClient(func() {
 				if _, err := client.MasterForKey(ctx, "any"); err == nil {
 					done <- nil
 				}

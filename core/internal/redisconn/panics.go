@@ -1,20 +1,19 @@
 package redisconn
 
-import (
-	"errors"
+import "fmt"
 
-	"github.com/latchkit/latchkit/internal/usercode"
-)
+// callClient returns the error of fn, or its panic as an error. go-redis calls user code, such as hooks
+// and OnConnect, whose panic on one of this package's goroutines would end the process.
+func callClient(fn func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the Redis client failed: %v", p)
+		}
+	}()
+	return fn()
+}
 
-var (
-	guard          usercode.Guard
-	errClientPanic = errors.New("the Redis client panicked; the log has the stack trace")
-)
-
-// callClient returns the error of fn, or errClientPanic. go-redis calls user code, such as hooks and
-// OnConnect, whose panic on one of this package's goroutines would end the process.
-func callClient(fn func() error) error {
-	err := errClientPanic
-	guard.Call("Redis client", func() { err = fn() })
-	return err
+// tryClient is [callClient] for a function without an error. It reports whether fn has returned.
+func tryClient(fn func()) bool {
+	return callClient(func() error { fn(); return nil }) == nil
 }

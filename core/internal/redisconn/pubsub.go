@@ -59,7 +59,7 @@ func (w *watcher) isUsable() bool { return w.rdb != nil && !w.hasPanicked.Load()
 
 // useConnection runs fn, and wakes all watchers if it panics.
 func (w *watcher) useConnection(fn func()) {
-	if !guard.Call("Redis client", fn) {
+	if !tryClient(fn) {
 		w.hasPanicked.Store(true)
 		w.wakeAll()
 	}

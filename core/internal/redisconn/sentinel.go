@@ -41,7 +41,7 @@ func (m *sentinelMaster) refresh(now time.Time) {
 
 	done := make(chan struct{})
 	m.refreshed.Store(&done)
-	go guard.Call("Redis client", func() {
+	go tryClient(func() {
 		defer close(done)
 		if conn, err := connect(m.dial); err == nil {
 			m.remember(conn.RemoteAddr())
@@ -91,7 +91,7 @@ func (m *sentinelMaster) probe() probeResult {
 	if addr := m.addr.Load(); addr != nil {
 		go func() {
 			defer close(lastKnown)
-			guard.Call("Redis client", func() { lastKnown <- m.pingDirectly(*addr) })
+			tryClient(func() { lastKnown <- m.pingDirectly(*addr) })
 		}()
 	} else {
 		lastKnown <- probeResult{}

@@ -24,7 +24,7 @@ func (h *health) timeProbeOnce() {
 	if h == nil || h.dial == nil || h.isTimingProbe.Load() || h.isTimingProbe.Swap(true) {
 		return
 	}
-	go guard.Call("Redis client", func() {
+	go tryClient(func() {
 		if began := time.Now(); ping(h.dial).state == stateUp {
 			h.probeTime.Store(int64(max(time.Since(began), 1)))
 		}
