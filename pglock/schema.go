@@ -5,7 +5,8 @@ package pglock
 // every start, from several instances at once, and beside open transactions.
 //
 // It also adds 100 rows of padding if the table lacks them, so that PostgreSQL does not scan a table
-// that has few locks. That step is skipped if the role may not insert or the table is locked.
+// that has few locks. That step is skipped if the role may not insert or the table is locked. As
+// SERIALIZABLE beside busy locks it can be skipped or fail too, so run it as READ COMMITTED.
 func Schema() string { return schemaSQL }
 
 // IF NOT EXISTS alone fails when two sessions create the table at once, hence the advisory lock (its
