@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -49,7 +50,7 @@ func tracedBackend(t *testing.T, tracer stepTracer) (*database, core.Backend) {
 	must(t, err)
 	db := newDatabase(t, server, clients[0])
 
-	config, err := pgx.ParseConfig(db.dsn())
+	config, err := pgx.ParseConfig(db.dsn() + " application_name=" + db.name)
 	must(t, err)
 	config.Tracer = tracer
 	name := stdlib.RegisterConnConfig(config)
@@ -62,9 +63,10 @@ func tracedBackend(t *testing.T, tracer stepTracer) (*database, core.Backend) {
 }
 
 func TestDriverPanic_FailsOnlyItsCalls(t *testing.T) {
-	t.Parallel()
 	for _, faulty := range []string{"connect", "start", "end"} {
 		t.Run(faulty, func(t *testing.T) {
+			defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection would close a leaked connection
+
 			var isFixed atomic.Bool
 			db, backend := tracedBackend(t, func(step string) {
 				if step == faulty && !isFixed.Load() {
@@ -79,7 +81,7 @@ func TestDriverPanic_FailsOnlyItsCalls(t *testing.T) {
 			testwait.Until(t, "the connections to be closed", func() bool { return db.connections("true") == 0 })
 
 			isFixed.Store(true)
-			_, err := backend.Acquire(t.Context(), newHold("k"))
+			_, err := claim(backend, newHold("k"))
 			must(t, err)
 		})
 	}
@@ -103,10 +105,10 @@ func TestSweep_DriverAndLoggerPanic(t *testing.T) {
 	})
 
 	h := newHold("k")
-	_, err := backend.Acquire(t.Context(), h)
+	_, err := claim(backend, h)
 	must(t, err)
 	testwait.Until(t, "the failed sweep to be logged", func() bool { return strings.Contains(log.String(), "were not deleted") })
 
-	_, err = backend.Extend(t.Context(), h)
+	_, err = extend(backend, h)
 	must(t, err)
 }
