@@ -113,3 +113,26 @@ func TestReentry_UnderADetachedContext(t *testing.T) {
 		wantErr(t, err, core.ErrClosed)
 	})
 }
+
+// A reader or a permit has other holders beside it, so it cannot stand for another lock mode.
+func TestReentry_InEachMode(t *testing.T) {
+	modes := map[core.Kind]core.Option{core.Exclusive: nil, core.Shared: core.WithShared(), core.Limited: core.WithLimit(2)}
+	for held, outerMode := range modes {
+		for wanted, innerMode := range modes {
+			runInBubble(t, wanted.String()+" inside "+held.String(), func(t *testing.T) {
+				locks := newLocks(t, core.Local())
+				outer := acquire(t, locks, "k", outerMode)
+
+				inner, err := locks.Acquire(outer.Context(), "k", innerMode)
+				if canReenter := held == core.Exclusive || held == wanted; !canReenter {
+					wantErr(t, err, core.ErrInvalidOption)
+					return
+				}
+				must(t, err)
+				if inner.Kind() != held {
+					t.Errorf("the reentrant lease is %v, want %v", inner.Kind(), held)
+				}
+			})
+		}
+	}
+}

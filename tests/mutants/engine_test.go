@@ -177,6 +177,11 @@ var engineMutants = []mutant{
 		test{pkg: "core", name: "TestReentry_OnlyIntoTheSameLock/another_prefix,_mutex"},
 	},
 	{
+		"one of several permits re-enters its key as an exclusive lock",
+		[]edit{{"core/reenter.go", "held == Exclusive || held == w.Kind", "held != Shared || held == w.Kind"}},
+		test{pkg: "core", name: "TestReentry_InEachMode"},
+	},
+	{
 		"a reentrant lease begins during Close and is not canceled",
 		[]edit{{"core/reenter.go", "w.locks.state != engineOpen", "false"}},
 		test{pkg: "core", name: "TestReentry_UnderADetachedContext/closing"},

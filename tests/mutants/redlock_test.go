@@ -27,6 +27,11 @@ var redlockMutants = []mutant{
 		test{pkg: "core/internal/redlock", name: "TestMajority_MustReceiveTheFence"},
 	},
 	{
+		"a renewal that times out revives a hold that the majority has lost",
+		[]edit{{"core/internal/redlock/extend.go", "confirmed = err == nil", "confirmed = !errors.Is(err, driver.ErrLost)"}},
+		test{pkg: "core/internal/redlock", name: "TestExtend_UndecidedRenewalRevivesNothing"},
+	},
+	{
 		"a lease is lost when a minority of the nodes lose their data",
 		[]edit{{"core/internal/redlock/broadcast.go", "nodes > len(r.nodes)-r.quorum", "nodes >= len(r.nodes)-r.quorum"}},
 		test{pkg: "core/internal/redlock", name: "TestMajority_DecidesEachCall"},

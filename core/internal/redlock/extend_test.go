@@ -81,6 +81,31 @@ func TestExtend_NoRepairWithoutMajority(t *testing.T) {
 	})
 }
 
+// A majority has lost the hold, but one of those nodes hangs, so the first renewal cannot tell.
+func TestExtend_UndecidedRenewalRevivesNothing(t *testing.T) {
+	for _, kind := range []driver.Kind{driver.Exclusive, driver.Shared} {
+		onFakeClock(t, func(t *testing.T, r *RedLock, nodes []*node) {
+			h := hold("k")
+			h.Kind = kind
+			mustAcquire(t, r, &h)
+			for _, n := range nodes[:3] {
+				_ = n.memory().ForceRelease(t.Context(), h.Key) // as by eviction
+			}
+
+			nodes[0].stop()
+			if _, err := r.Extend(t.Context(), h); !errors.Is(err, driver.ErrUnavailable) {
+				t.Errorf("Extend (%v) while the node hangs returned %v, want ErrUnavailable", kind, err)
+			}
+			nodes[0].resume()
+			time.Sleep(time.Second)
+
+			if _, err := r.Extend(t.Context(), h); !errors.Is(err, driver.ErrGone) {
+				t.Errorf("the next Extend (%v) returned %v, want ErrGone", kind, err)
+			}
+		})
+	}
+}
+
 // A node has lost its data, and a losing attempt holds the key there for a moment. The holder must
 // get the node back, or the next restarts would cost it the majority.
 func TestExtend_RepairsAfterRivalRollsBack(t *testing.T) {
