@@ -283,4 +283,4 @@ sim: ## Run the engine under faults in simulated time for SIM (1m); SEED repeats
 mutants: export GOFLAGS := $(USER_FLAGS) '-gcflags=github.com/latchkit/latchkit/...=-l -dwarf=false'
 mutants: export GOGC := 400
 mutants: servers ## Check that the tests find deliberate bugs; ONLY=words selects by name, and ONLY=pglock: an area
-	$(RUN_TESTS) '$(if $(ONLY),,TestOutcomes) TestMutantsAreFound/.*$(if $(ONLY),($(subst $(SPACE),_,$(ONLY))).*)' ./tests/mutants -count=1 -timeout 0 -v -mutants.run
+	$(RUN_TESTS) '$(if $(ONLY),,TestOutcomes) TestMutantsAreFound/.*$(if $(ONLY),($(subst ',.,$(subst $(SPACE),_,$(ONLY)))).*)' ./tests/mutants -count=1 -timeout 0 -v -mutants.run
