@@ -35,6 +35,20 @@ func TestGin_ErrorMiddleware(t *testing.T) {
 	})
 }
 
+func TestGin_ErrorMiddlewareBehindTimeout(t *testing.T) {
+	for name, timeout := range ginTimeouts {
+		withPods(t, func(t *testing.T) {
+			r, auth, user := gin.New(), ginAuth, userHeader
+			r.Use(timeout)
+			//docs:block docs/gin.md renderErrors
+			r.POST("/cart", func(c *gin.Context) { _ = c.Error(errWork) })
+
+			got := send(t.Context(), r, "/cart", "", "User", "ada", "Idempotency-Key", "k")
+			wantEqual(t, "the body behind "+name, got.Body.String(), `{"message":"internal error"}`)
+		})
+	}
+}
+
 // With NoRoute exempt, a forwarded request is treated as one for the route that it reaches.
 func TestGin_HandleContext(t *testing.T) {
 	withPods(t, func(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gin-contrib/gzip"
@@ -28,18 +29,21 @@ func newOrderedGin(timeout, transaction gin.HandlerFunc) *gin.Engine {
 	r, recovery, requestID, gzip := gin.New(), gin.Recovery(), requestid.New(), gzip.Gzip(gzip.DefaultCompression)
 	auth, user, pay := ginAuth, userHeader, ginPay
 	//docs:block docs/gin.md r.Use(recovery
+	r.NoRoute(func(c *gin.Context) { c.String(http.StatusNotFound, "not found") })
+	r.NoMethod(func(c *gin.Context) { c.String(http.StatusMethodNotAllowed, "not allowed") })
+	r.HandleMethodNotAllowed = true
 	return r
 }
 
 // ginTimeouts are the two kinds of timeout that the page advises, of one minute each.
 var ginTimeouts = map[string]gin.HandlerFunc{
 	"gin-contrib": timeout.New(timeout.WithTimeout(time.Minute)),
-	"deadline": func(c *gin.Context) {
-		ctx, cancel := context.WithTimeout(c.Request.Context(), time.Minute)
-		defer cancel()
-		c.Request = c.Request.WithContext(ctx)
-		c.Next()
-	},
+	"deadline":    ginDeadline(),
+}
+
+func ginDeadline() gin.HandlerFunc {
+	//docs:block docs/gin.md timeout := func
+	return timeout
 }
 
 func TestMiddlewareOrder_Gin(t *testing.T) {
@@ -54,6 +58,7 @@ func TestMiddlewareOrder_Gin(t *testing.T) {
 			first := client.pay("Idempotency-Key", "k", "Accept-Encoding", "gzip")
 			wantEqual(t, "the encoding of a payment", first.header.Get("Content-Encoding"), "gzip")
 			wantEqual(t, "its retry without gzip", client.pay("Idempotency-Key", "k", "Accept-Encoding", "identity").body, "paid")
+			wantEqual(t, "another method", client.do(http.MethodGet, payPath, "").status, http.StatusMethodNotAllowed)
 		})
 	}
 }
@@ -67,7 +72,11 @@ func TestMiddlewareOrder_GinHandlerOutlastsTheTimeout(t *testing.T) {
 				runs := 0
 				work = func(context.Context) error {
 					runs++
-					time.Sleep(2 * time.Minute)
+					// gin-contrib/timeout reads c.Request when it fires. The timer and Wait order that read
+					// between the lock's two writes, for the race detector.
+					<-time.After(time.Second)
+					time.Sleep(2*time.Minute - time.Second)
+					synctest.Wait()
 					wantEqual(t, "the order is locked after the timeout", isHeld(t, "order:42"), true)
 					return nil
 				}
