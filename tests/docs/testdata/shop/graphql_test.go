@@ -2,9 +2,14 @@ package shop
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -22,23 +27,45 @@ const (
 	graphQLPaid    = `{"data":{"pay":"paid"}}`
 )
 
-// serveGraphQL stands for a GraphQL server that knows no persisted query, and whose one resolver
-// follows the advice of the recipes.
+// payField is one call of the mutation pay.
+type payField struct {
+	user, alias, idempotencyKey string
+	arguments                   string // as JSON
+}
+
+var errNoIdempotencyKey = errors.New("the idempotency key is missing")
+
+// resolve follows the advice of the recipes.
+func (f payField) resolve(ctx context.Context) error {
+	if f.idempotencyKey == "" {
+		return errNoIdempotencyKey
+	}
+
+	key := core.JoinKey(f.user, "pay", f.alias, f.idempotencyKey)
+	fingerprint := core.WithFingerprint(fmt.Sprintf("%x", sha256.Sum256([]byte(f.arguments))))
+	_, err := core.Once(context.WithoutCancel(ctx), locks, key, time.Hour, func(ctx context.Context) (bool, error) {
+		return true, work(ctx)
+	}, fingerprint)
+	return err
+}
+
+// serveGraphQL stands for a GraphQL server that knows no persisted query, and has one resolver.
 func serveGraphQL(c *gin.Context) {
-	var req struct{ Query string }
+	var req struct {
+		Query     string
+		Variables json.RawMessage
+	}
 	if err := c.ShouldBindJSON(&req); err != nil || req.Query == "" {
 		c.String(http.StatusOK, graphQLUnknown)
 		return
 	}
 
-	key := core.JoinKey(c.GetHeader("User"), "pay", c.GetHeader("Idempotency-Key"))
-	result, err := core.Once(c.Request.Context(), locks, key, time.Hour, func(ctx context.Context) (string, error) {
-		return graphQLPaid, work(ctx)
-	})
-	if err != nil {
-		result = graphQLFailed
+	field := payField{c.GetHeader("User"), "pay", c.GetHeader("Idempotency-Key"), string(req.Variables)}
+	if field.resolve(c.Request.Context()) != nil {
+		c.String(http.StatusOK, graphQLFailed)
+		return
 	}
-	c.String(http.StatusOK, result)
+	c.String(http.StatusOK, graphQLPaid)
 }
 
 // newGraphQL puts serveGraphQL behind Idempotency.
@@ -70,6 +97,39 @@ func TestGraphQL_Exempt(t *testing.T) {
 		wantEqual(t, "its full text, whose payment fails", post("k", fullQuery).Body.String(), graphQLFailed)
 		wantEqual(t, "its retry", post("k", fullQuery).Body.String(), graphQLPaid)
 		wantEqual(t, "a retry of the success", post("k", fullQuery).Body.String(), graphQLPaid)
+		wantEqual(t, "runs", runs.Load(), 2)
+	})
+}
+
+func TestGraphQL_DisconnectPaysOnce(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		field := payField{"ada", "pay", "k", `{"amount":10}`}
+		request, disconnect := context.WithCancel(t.Context())
+		defer disconnect()
+		charges := 0
+		work = func(ctx context.Context) error {
+			charges++
+			disconnect() // before the payment provider has replied
+			synctest.Wait()
+			return ctx.Err()
+		}
+
+		_ = field.resolve(request) // the client has gone
+		wantError(t, field.resolve(t.Context()), nil)
+		wantEqual(t, "charges", charges, 1)
+	})
+}
+
+func TestGraphQL_OtherPaymentIsNotReplayed(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		runs := countWork(0)
+		pay := func(alias, key, arguments string) error {
+			return payField{"ada", alias, key, arguments}.resolve(t.Context())
+		}
+		wantError(t, pay("first", "", `{"amount":10}`), errNoIdempotencyKey)
+		wantError(t, pay("first", "k", `{"amount":10}`), nil)
+		wantError(t, pay("first", "k", `{"amount":999}`), core.ErrNotAcquired)
+		wantError(t, pay("second", "k", `{"amount":10}`), nil)
 		wantEqual(t, "runs", runs.Load(), 2)
 	})
 }
