@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -248,6 +249,37 @@ func TestProduction_RedisWithAPassword(t *testing.T) {
 
 	service := d.start(withPassword("secret%25"))
 	if status := postPayment(t, d.httpAddr, "42", "k1"); status != http.StatusCreated {
+		t.Errorf("a payment got %d, want 201", status)
+	}
+	service.terminate(t)
+	service.wait(t)
+}
+
+func TestProduction_RedisWithTLS(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("the service gets its root certificate from SSL_CERT_FILE, which Go ignores on macOS and Windows")
+	}
+	t.Parallel()
+	d := newDeployment(t, "redisfallback")
+	close(d.finish)
+	cert := redistest.NewCertificate(t)
+	withTLS := "REDIS_URL=rediss://" + d.redis.TLSProxy(t, cert).Addr()
+
+	if out, err := d.runToEnd(d.variant, withTLS); err == nil || !strings.Contains(out, "unknown authority") {
+		t.Errorf("the service ended with %v and printed %q, want a failure that names the untrusted certificate", err, out)
+	}
+
+	certFile, _ := cert.Files()
+	service := d.start(withTLS, "SSL_CERT_FILE="+certFile)
+
+	// The fallback would grant this key, so a refusal shows that the service has reached Redis.
+	holder, err := d.locks.Acquire(t.Context(), httpOrder)
+	must(t, err)
+	if status := postPayment(t, d.httpAddr, "42", "k1"); status != http.StatusConflict {
+		t.Errorf("a payment of a locked order got %d, want 409", status)
+	}
+	must(t, holder.Release(t.Context()))
+	if status := postPayment(t, d.httpAddr, "42", "k2"); status != http.StatusCreated {
 		t.Errorf("a payment got %d, want 201", status)
 	}
 	service.terminate(t)
