@@ -66,4 +66,9 @@ var pglockMutants = []mutant{
 		[]edit{{"pglock/statements.go", "::timestamptz > now()\n\tORDER BY c.key FOR UPDATE OF l", "::timestamptz > now()\n\tORDER BY c.key"}},
 		test{pkg: "tests/pglock", name: "TestRelease_LosesARace/postgres/pgx"},
 	},
+	{
+		"a panic in the Close of a connection ends the process",
+		[]edit{{"pglock/pool.go", "_ = p.callDriver(", "_ = func(fn func() error) error { return fn() }("}},
+		test{pkg: "tests/pglock", name: "TestDriverPanic_InClose"},
+	},
 }

@@ -81,4 +81,39 @@ var redisMutants = []mutant{
 		[]edit{{"core/internal/redisstore/lua/acquire.lua", "math.max(micros(), last + 1)", "micros()"}},
 		test{pkg: "core/internal/redisstore", name: "TestFence_GrowsAheadOfTheClock/plain"},
 	},
+	{
+		"a panic after a late dial ends the process",
+		[]edit{{"core/internal/redisconn/probe.go", "callClient(d.conn.Close)", "d.conn.Close()"}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_ClosePanics/late_dial"},
+	},
+	{
+		"a panic in the probe of a Cluster's seed ends the process",
+		[]edit{{"core/internal/redisconn/probe.go", "callClient(conn.Close)", "conn.Close()"}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_ClosePanics/Cluster"},
+	},
+	{
+		"a panic in the first probe of a RedLock node ends the process",
+		[]edit{{"core/internal/redisconn/silence.go", "go tryClient(", "go func(fn func()) { fn() }("}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_ClosePanics/RedLock"},
+	},
+	{
+		"a panic in the lookup of a Sentinel's master ends the process",
+		[]edit{{"core/internal/redisconn/sentinel.go", "go tryClient(", "go func(fn func()) { fn() }("}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_ClosePanics/Sentinel"},
+	},
+	{
+		"a panic in the probe of the last known master ends the process",
+		[]edit{{"core/internal/redisconn/sentinel.go", "tryClient(func() { lastKnown <- m.pingDirectly(*addr) })", "lastKnown <- m.pingDirectly(*addr)"}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_PanicAtLastKnownMasterIsNoOutage"},
+	},
+	{
+		"a panic in a slow lookup of the slots ends the process",
+		[]edit{{"core/internal/redisconn/lookup.go", "go tryClient(", "go func(fn func()) { fn() }("}},
+		test{pkg: "core/internal/redisconn", name: "TestPanic_InSlowLookupOfSlotsIsAnError"},
+	},
+	{
+		"a panic in the Close of a subscription ends the process",
+		[]edit{{"core/internal/redisconn/pubsub.go", "callClient(sub.Close)", "sub.Close()"}},
+		test{pkg: "core/internal/redisconn", name: "TestPanic_InCloseOfSubscriptionIsAnError"},
+	},
 }

@@ -6,12 +6,14 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"runtime/debug"
 	"strings"
 	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/latchkit/latchkit/core"
@@ -45,6 +47,10 @@ func (report stepTracer) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQuer
 }
 
 func tracedBackend(t *testing.T, tracer stepTracer) (*database, core.Backend) {
+	return configuredBackend(t, func(config *pgx.ConnConfig) { config.Tracer = tracer })
+}
+
+func configuredBackend(t *testing.T, configure func(*pgx.ConnConfig)) (*database, core.Backend) {
 	sqltest.Require(t, "postgres")
 	server, err := sqltest.SharedPostgres()
 	must(t, err)
@@ -52,7 +58,7 @@ func tracedBackend(t *testing.T, tracer stepTracer) (*database, core.Backend) {
 
 	config, err := pgx.ParseConfig(db.dsn() + " application_name=" + db.name)
 	must(t, err)
-	config.Tracer = tracer
+	configure(config)
 	name := stdlib.RegisterConnConfig(config)
 	backend := pglock.Backend("pgx", name)
 	t.Cleanup(func() {
@@ -84,6 +90,46 @@ func TestDriverPanic_FailsOnlyItsCalls(t *testing.T) {
 			_, err := claim(backend, newHold("k"))
 			must(t, err)
 		})
+	}
+}
+
+// panickingConn panics after it has been closed, unless another connection has done so already.
+type panickingConn struct {
+	net.Conn
+	hasPanicked *atomic.Bool
+}
+
+func (c panickingConn) Close() error {
+	err := c.Conn.Close()
+	if !c.hasPanicked.Swap(true) {
+		panic("the gauge is nil")
+	}
+	return err
+}
+
+// A worker closes a connection that turns out to be read-only, as after a failover.
+func TestDriverPanic_InClose(t *testing.T) {
+	var hasPanicked atomic.Bool
+	_, backend := configuredBackend(t, func(config *pgx.ConnConfig) {
+		config.DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error) {
+			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+			return panickingConn{conn, &hasPanicked}, err
+		}
+		config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+			if hasPanicked.Load() {
+				return nil
+			}
+			return conn.Exec(ctx, "SET default_transaction_read_only = on").Close()
+		}
+	})
+
+	h := newHold("k")
+	testwait.Until(t, "a grant on a new connection", func() bool {
+		_, err := backend.Acquire(t.Context(), h)
+		return err == nil
+	})
+	if !hasPanicked.Load() {
+		t.Error("no read-only connection was closed")
 	}
 }
 

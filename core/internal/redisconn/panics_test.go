@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -49,6 +51,42 @@ func TestPanic_InSubscriptionMakesWaitersPoll(t *testing.T) {
 	}
 }
 
+// observedConn calls onClose after it has been closed.
+type observedConn struct {
+	net.Conn
+	onClose func()
+}
+
+func (c observedConn) Close() error {
+	defer c.onClose()
+	return c.Conn.Close()
+}
+
+func TestPanic_InCloseOfSubscriptionIsAnError(t *testing.T) {
+	t.Parallel()
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		var panics atomic.Bool
+		panicOnce := func() {
+			if panics.Swap(false) {
+				panic("the gauge is nil")
+			}
+		}
+		store := open(t, redistest.Start(t).NewClient(func(o *redis.Options) {
+			o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+				conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+				return observedConn{conn, panicOnce}, err
+			}
+		}))
+		turns := make(chan string, 100)
+		stop := store.Watch(hold("k").Key, func(turn string) { turns <- turn })
+		awaitTurn(t, turns, "")
+		stop()
+
+		panics.Store(true)
+		wantText(t, store.Close(), "the gauge is nil")
+	})
+}
+
 func TestPanic_InLookupOfSlotsIsAnError(t *testing.T) {
 	t.Parallel()
 	rdb := redis.NewClusterClient(&redis.ClusterOptions{
@@ -58,6 +96,23 @@ func TestPanic_InLookupOfSlotsIsAnError(t *testing.T) {
 
 	_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
 	want(t, err, driver.ErrInconclusive)
+}
+
+// A slow lookup makes the router start others beside it.
+func TestPanic_InSlowLookupOfSlotsIsAnError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rdb := redis.NewClusterClient(&redis.ClusterOptions{
+			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+				time.Sleep(time.Second)
+				panic("no tenant in the context")
+			},
+		})
+		defer rdb.Close()
+
+		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
+		want(t, err, driver.ErrInconclusive)
+		time.Sleep(time.Minute) // until every lookup has ended
+	})
 }
 
 type panickingConn struct{ net.Conn }
