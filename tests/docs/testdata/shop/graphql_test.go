@@ -29,8 +29,8 @@ const (
 
 // payField is one call of the mutation pay.
 type payField struct {
-	user, alias, idempotencyKey string
-	arguments                   string // as JSON
+	user, path, idempotencyKey string
+	arguments                  string // as JSON
 }
 
 var errNoIdempotencyKey = errors.New("the idempotency key is missing")
@@ -41,11 +41,11 @@ func (f payField) resolve(ctx context.Context) error {
 		return errNoIdempotencyKey
 	}
 
-	key := core.JoinKey(f.user, "pay", f.alias, f.idempotencyKey)
+	key := core.JoinKey(f.user, "pay", f.path, f.idempotencyKey)
 	fingerprint := core.WithFingerprint(fmt.Sprintf("%x", sha256.Sum256([]byte(f.arguments))))
 	_, err := core.Once(context.WithoutCancel(ctx), locks, key, time.Hour, func(ctx context.Context) (bool, error) {
 		return true, work(ctx)
-	}, fingerprint)
+	}, fingerprint, core.WithMaxHold(time.Minute))
 	return err
 }
 
@@ -123,13 +123,30 @@ func TestGraphQL_DisconnectPaysOnce(t *testing.T) {
 func TestGraphQL_OtherPaymentIsNotReplayed(t *testing.T) {
 	withPods(t, func(t *testing.T) {
 		runs := countWork(0)
-		pay := func(alias, key, arguments string) error {
-			return payField{"ada", alias, key, arguments}.resolve(t.Context())
+		pay := func(path, key, arguments string) error {
+			return payField{"ada", path, key, arguments}.resolve(t.Context())
 		}
 		wantError(t, pay("first", "", `{"amount":10}`), errNoIdempotencyKey)
 		wantError(t, pay("first", "k", `{"amount":10}`), nil)
 		wantError(t, pay("first", "k", `{"amount":999}`), core.ErrNotAcquired)
 		wantError(t, pay("second", "k", `{"amount":10}`), nil)
 		wantEqual(t, "runs", runs.Load(), 2)
+	})
+}
+
+func TestGraphQL_HungWorkFreesTheKey(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		work = func(context.Context) error {
+			<-t.Context().Done()
+			return errWork
+		}
+		field := payField{"ada", "pay", "k", `{"amount":10}`}
+		go func() { _ = field.resolve(t.Context()) }()
+		time.Sleep(5 * time.Minute)
+		synctest.Wait()
+
+		runs := countWork(0)
+		wantError(t, field.resolve(t.Context()), nil)
+		wantEqual(t, "runs of the retry", runs.Load(), 1)
 	})
 }
