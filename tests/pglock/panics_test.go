@@ -93,7 +93,7 @@ func TestDriverPanic_FailsOnlyItsCalls(t *testing.T) {
 	}
 }
 
-// panickingConn panics after it has been closed, unless another connection has done so already.
+// panickingConn panics after it has been closed, unless another connection has already panicked.
 type panickingConn struct {
 	net.Conn
 	hasPanicked *atomic.Bool

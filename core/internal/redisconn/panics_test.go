@@ -98,7 +98,8 @@ func TestPanic_InLookupOfSlotsIsAnError(t *testing.T) {
 	want(t, err, driver.ErrInconclusive)
 }
 
-// A slow lookup makes the router start others beside it.
+// A slow lookup makes the router start others beside it. From go-redis 9.24 on they share one call
+// of ClusterSlots, so only the first panics.
 func TestPanic_InSlowLookupOfSlotsIsAnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rdb := redis.NewClusterClient(&redis.ClusterOptions{
