@@ -4,6 +4,7 @@ package sqllock_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"io"
 	"net"
 	"os"
@@ -90,6 +91,10 @@ func (p *commitProxy) forward(testEnded <-chan struct{}, client net.Conn) {
 		if err != nil {
 			return
 		}
+		// pgx sends a cancel request when its connection breaks, which could abort a fault's COMMIT.
+		if isCancelRequest(buffer[:n]) {
+			return
+		}
 
 		var fault *commitFault
 		if isCommit(buffer[:n]) {
@@ -115,4 +120,10 @@ func (p *commitProxy) forward(testEnded <-chan struct{}, client net.Conn) {
 // isCommit reports whether message is what pgx or the MySQL driver sends to commit.
 func isCommit(message []byte) bool {
 	return bytes.HasSuffix(message, []byte("commit\x00")) || bytes.HasSuffix(message, []byte("\x03COMMIT"))
+}
+
+// isCancelRequest reports whether message is PostgreSQL's CancelRequest: its length, then a fixed code.
+func isCancelRequest(message []byte) bool {
+	const code = 80877102
+	return len(message) >= 8 && int(binary.BigEndian.Uint32(message)) == len(message) && binary.BigEndian.Uint32(message[4:]) == code
 }
