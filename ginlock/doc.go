@@ -24,6 +24,10 @@
 // A request that matches no route passes through, except that [Idempotency] covers the handlers of
 // NoRoute. [Middleware order] has the details.
 //
+// The lock covers only the handlers that follow it in gin's chain. If none does, as in oapi-codegen's
+// Middlewares, it logs an error once for the route. If a panic passes through it while handlers remain,
+// it aborts the request, with 500 unless the recovery sets another status.
+//
 // # In the handler
 //
 // c.Request carries the context of the lease, which [Lease] returns. If the lock is lost, that
@@ -38,8 +42,8 @@
 //
 // A rejected request is aborted and gets an application/problem+json response with one of the types
 // that package [httplock] lists. A 5xx is also added to c.Errors as a [*httplock.Refusal], for
-// logging, so an error middleware should check c.Writer.Written() before it responds.
-// [WithErrorHandler] replaces all of this.
+// logging, so an error middleware should respond only if c.Writer.Written() is false and
+// c.Writer.Size() is not positive. [WithErrorHandler] replaces all of this.
 //
 // A handler that writes nothing gets 503 if its lease was lost, and 422 if it passes
 // sqllock.ErrMismatch to c.Error.

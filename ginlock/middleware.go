@@ -60,11 +60,26 @@ func newMiddleware(key KeyFunc, opts []Option) *middleware {
 }
 
 func (m *middleware) handle(c *gin.Context) {
+	r, returned := c.Request, false
+	defer func() {
+		if !returned {
+			abortAfterPanic(c, r)
+		}
+	}()
+
+	m.serve(c)
+	returned = true
+}
+
+func (m *middleware) serve(c *gin.Context) {
 	hasRoute := c.FullPath() != ""
 	if !hasRoute && !m.coversNoRoute || m.skip != nil && m.skip(c) {
 		return
 	}
 
+	if hasRoute {
+		reportIfMisplaced(c)
+	}
 	if m.coversNoRoute {
 		m.restoreNoRouteWriter(c)
 	}
