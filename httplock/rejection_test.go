@@ -124,6 +124,31 @@ func TestRejection_RefusalOfLogsEachError(t *testing.T) {
 	}
 }
 
+func TestRejection_RefusalOfIgnoresOnlyTheKey(t *testing.T) {
+	for name, test := range map[string]struct {
+		format    string // %q is the value that differs
+		wantLines int
+	}{
+		"the key":                     {`latchkit: once %q: relation "latchkit" does not exist`, 1},
+		"the key in a wrapped error":  {`route "pay": latchkit: invalid option: once %q: the function is nil`, 1},
+		"a value after the key":       {`latchkit: once "k": relation %q does not exist`, 3},
+		"a value before the key":      {`tenant %q: latchkit: once "k": the database is read-only`, 3},
+		"a value in a joined error":   {"latchkit: invalid option\nrelation %q does not exist", 3},
+		"the end of a long text":      {strings.Repeat("x", 2000) + "%q", 3},
+		"the end of a very long text": {strings.Repeat("x", 2048) + "%q", 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			log, run := logtest.Capture(t), rand.Text()
+			for _, value := range []string{"a", `user\:7`, `say "b"`} {
+				httplock.RefusalOf(t.Context(), fmt.Errorf(run+": "+test.format, value))
+			}
+			if lines := strings.Count(log.String(), run); lines != test.wantLines {
+				t.Errorf("three errors logged %d lines, want %d:\n%s", lines, test.wantLines, log)
+			}
+		})
+	}
+}
+
 func TestRejection_RefusalOfNil(t *testing.T) {
 	if got := httplock.RefusalOf(t.Context(), nil); got.Status != http.StatusInternalServerError {
 		t.Errorf("RefusalOf(nil) = %v, want 500", got)

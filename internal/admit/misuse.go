@@ -9,8 +9,11 @@ import (
 	"time"
 )
 
-// maxMistakes limits the memory of a Guard whose errors have a new text each time.
-const maxMistakes = 256
+// These limit the memory of a Guard whose errors have a new text each time.
+const (
+	maxMistakes      = 256
+	maxMistakeLength = 2048 // characters
+)
 
 // logMisuse logs a programming or configuration error. Each mistake has its own rate, because many
 // routes can share a Guard, and the mistake of one must not hide that of another.
@@ -21,17 +24,26 @@ func (g *Guard) logMisuse(ctx context.Context, err error) {
 	}
 }
 
-// quotedValue matches a key as driver.Quote writes it.
-var quotedValue = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+var (
+	// quotedValue matches a key as driver.Quote writes it.
+	quotedValue = regexp.MustCompile(`"(\\.|[^"\\])*"`)
+	// quotedKey matches an error of latchkit up to its first quoted value, which is the key.
+	quotedKey = regexp.MustCompile(`(latchkit: [^"\n]*)` + quotedValue.String())
+)
 
 // mistakeOf returns the text of err without the request's key, which the errors of core and sqllock
-// quote. A KeyError has no key, and quotes the route or the field instead. In a handler's error the
-// quoted text may be what matters, such as the name of a table.
+// quote. A KeyError has no key, and quotes the route or the field instead. In a handler's error any
+// other quoted text may be what matters, such as the name of a table.
 func (g *Guard) mistakeOf(err error) string {
-	if g.ForHandlers || errors.As(err, new(*KeyError)) {
-		return fmt.Sprint(err)
+	text := fmt.Sprint(err)
+	switch {
+	case errors.As(err, new(*KeyError)):
+	case g.ForHandlers:
+		text = quotedKey.ReplaceAllString(text, "$1")
+	default:
+		return quotedValue.ReplaceAllString(text, "")
 	}
-	return quotedValue.ReplaceAllString(err.Error(), "")
+	return fmt.Sprintf("%.*s", maxMistakeLength, text)
 }
 
 func (g *Guard) throttleFor(mistake string) *logThrottle {
