@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"regexp"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -12,15 +14,24 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // go-redis calls the user's functions on the goroutine that uses it, which may be one of ours.
 
+// wantStack checks that a line of the log has the panic's value, and this file in its stack.
+func wantStack(t *testing.T, log *logtest.Buffer, value string) {
+	t.Helper()
+	line := regexp.MustCompile(`recovered from a panic.* panic="` + value + `" stack=.*panics_test\.go`)
+	testwait.Until(t, "the panic and its stack in the log", func() bool { return line.MatchString(log.String()) })
+}
+
 func TestPanic_InSubscriptionMakesWaitersPoll(t *testing.T) {
-	t.Parallel()
 	for name, isReconnect := range map[string]bool{"first connection": false, "reconnect": true} {
 		t.Run(name, func(t *testing.T) {
+			log := logtest.Capture(t)
 			var panics atomic.Bool
 			server := redistest.Start(t)
 			store := open(t, server.NewClient(func(o *redis.Options) {
@@ -47,6 +58,7 @@ func TestPanic_InSubscriptionMakesWaitersPoll(t *testing.T) {
 			if _, err := store.Acquire(t.Context(), waiting(hold("k"))); !errors.As(err, &refusal) || !refusal.Silent {
 				t.Errorf("a waiter got %#v, want a refusal that makes it poll", err)
 			}
+			wantStack(t, log, "no tenant in the context")
 		})
 	}
 }
@@ -96,6 +108,28 @@ func TestPanic_InLookupOfSlotsIsAnError(t *testing.T) {
 
 	_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
 	want(t, err, driver.ErrInconclusive)
+}
+
+func TestPanic_IsLoggedAtABoundedRate(t *testing.T) {
+	log, began, panics := logtest.Capture(t), time.Now(), 0
+
+	// The rate is shared, so the panic of an earlier test can suppress the first ones.
+	testwait.Until(t, "20 panics and a line in the log", func() bool {
+		rdb := redis.NewClusterClient(&redis.ClusterOptions{
+			ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { panic("the registry is nil") },
+		})
+		defer rdb.Close()
+
+		_, err := open(t, rdb).Acquire(t.Context(), hold("k"))
+		want(t, err, driver.ErrInconclusive)
+		panics++
+		return panics >= 20 && log.String() != ""
+	})
+
+	wantStack(t, log, "the registry is nil")
+	if lines, maxLines := strings.Count(log.String(), "\n"), 1+int(time.Since(began).Seconds()); lines > maxLines {
+		t.Errorf("%d panics logged %d lines, want at most %d", panics, lines, maxLines)
+	}
 }
 
 // A slow lookup makes the router start others beside it. From go-redis 9.24 on they share one call

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/usercode"
 )
 
 const (
@@ -36,6 +37,8 @@ type watcher struct {
 	// hasPanicked is set for good when the connection has panicked, which may leave a mutex of go-redis
 	// locked. Watchers poll from then on.
 	hasPanicked atomic.Bool
+	// guard logs that panic. It may never recur, so it does not share the rate of clientGuard.
+	guard usercode.Guard
 
 	// writeMu serializes SUBSCRIBE and UNSUBSCRIBE, so that the last one sent is the current one.
 	writeMu sync.Mutex
@@ -59,7 +62,7 @@ func (w *watcher) isUsable() bool { return w.rdb != nil && !w.hasPanicked.Load()
 
 // useConnection runs fn, and wakes all watchers if it panics.
 func (w *watcher) useConnection(fn func()) {
-	if !tryClient(fn) {
+	if !w.guard.Call("Redis client (pub/sub)", fn) {
 		w.hasPanicked.Store(true)
 		w.wakeAll()
 	}
