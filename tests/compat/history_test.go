@@ -36,10 +36,13 @@ const (
 
 	// paddingRowsRelease has the same formats too. It pads that table with rows that stay.
 	paddingRowsRelease = "6563f62437b2c1fbd3f0dc4379096f19a607d65f"
+
+	// panicGuardsRelease has the same formats too.
+	panicGuardsRelease = "29d25e8d6acaf9c3538911b425ee3c3b9cd94790"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
