@@ -54,6 +54,23 @@ func TestMaxHold_LastOverdueLeaseIsNotRenewed(t *testing.T) {
 	})
 }
 
+func TestMaxHold_OuterLeaseIsRenewedAfterAnOverdueRelease(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		locks := newLocks(t, core.Local())
+		outer := acquire(t, locks, "k")
+		inner, err := locks.Acquire(outer.Context(), "k", core.WithMaxHold(time.Second))
+		must(t, err)
+		<-inner.Context().Done()
+		release(t, inner)
+
+		time.Sleep(5 * time.Minute) // ten TTLs
+		if cause := context.Cause(outer.Context()); cause != nil {
+			t.Fatalf("the outer lease has ended with %v, want it to be renewed", cause)
+		}
+		release(t, outer)
+	})
+}
+
 func TestReentry_UnderALostLease(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		locks := locktest.New(t)

@@ -59,4 +59,29 @@ var admissionMutants = []mutant{
 		[]edit{{"internal/admit/web/fingerprint.go", "[]byte(field), []byte(header.Filename), ", "[]byte(field), "}},
 		test{pkg: "internal/admit/web", name: "TestFingerprint_CoversParsedFiles"},
 	},
+	{
+		"orders 1, 10 and 100 share a lock under Int",
+		[]edit{{"internal/admit/canonical.go", `strings.TrimLeft(digits, "0")`, `strings.Trim(digits, "0")`}},
+		test{pkg: "internal/admit", name: "TestCanonical_Spellings"},
+	},
+	{
+		"in gin a lock that no handler follows goes unnoticed",
+		[]edit{{"ginlock/chain.go", "int(current) + 1", "int(current)"}},
+		test{pkg: "ginlock", name: "TestPlacement_NoHandlerFollows"},
+	},
+	{
+		"in gin a request without a route is reported as a misplaced lock",
+		[]edit{{"ginlock/middleware.go", "if hasRoute {", "if true {"}},
+		test{pkg: "ginlock", name: "TestPlacement_RightPlaceLogsNothing"},
+	},
+	{
+		"in gin the handler runs outside its lock after a panic",
+		[]edit{{"ginlock/chain.go", "c.Abort()", ""}},
+		test{pkg: "ginlock", name: "TestPanic_HandlerDoesNotRunOutsideTheLock"},
+	},
+	{
+		"in gin a panic aborts the request that has reused its context",
+		[]edit{{"ginlock/chain.go", "return c.Request })", "return r })"}},
+		test{pkg: "ginlock", name: "TestPanic_RecycledContextIsNotAborted"},
+	},
 }

@@ -75,6 +75,11 @@ var engineMutants = []mutant{
 		[]edit{{"core/close.go", "lease.cancelLocked(ErrClosed)", "lease.cancelLocked(ErrClosed)\nh.stopRenewalLocked()"}},
 		test{pkg: "core", name: "TestClose_RenewsUntilTheRelease"},
 	},
+	{
+		"the release of an overdue reentrant lease stops the renewal of the outer one",
+		[]edit{{"core/hold.go", "if !lease.overdue {", "if h.timelyLeases > 0 {"}},
+		test{pkg: "core", name: "TestMaxHold_OuterLeaseIsRenewedAfterAnOverdueRelease"},
+	},
 
 	// A result belongs to the request that produced it.
 	{

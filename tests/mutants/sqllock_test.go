@@ -51,4 +51,9 @@ var sqllockMutants = []mutant{
 		[]edit{{"sqllock/once.go", "return result, decoded, err", "return result, value, err"}},
 		test{pkg: "tests/sqllock", name: "TestOnce_FirstCallerGetsTheDecodedValue"},
 	},
+	{
+		"a late retry pays again before Keep has passed",
+		[]edit{{"sqllock/once.go", "r.Keep.Milliseconds()", "int64(r.Keep.Seconds())"}},
+		test{pkg: "tests/sqllock", name: "TestOnce_RecordLastsForItsKeep"},
+	},
 }

@@ -76,6 +76,21 @@ func TestOnce_ReturnsTheCommittedValue(t *testing.T) {
 	})
 }
 
+func TestOnce_RecordLastsForItsKeep(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, db *database) {
+		s := sqllock.Submission{Key: "a", Keep: 48 * time.Hour}
+		db.wantReceipt(s, "first", "first")
+
+		db.age(47)
+		db.wantSwept(0)
+		db.wantReceipt(s, "late retry", "first")
+
+		db.age(2)
+		db.wantSwept(1)
+		db.wantReceipt(s, "new payment", "new payment")
+	})
+}
+
 func TestOnce_RollbackIsNotRemembered(t *testing.T) {
 	onEachClient(t, func(t *testing.T, db *database) {
 		tx := db.begin()

@@ -31,6 +31,15 @@ func (db *database) expireAll() {
 	db.exec(`UPDATE latchkit SET expires = ` + db.timeLiteral(time.Now().Add(-time.Hour)))
 }
 
+// age changes all rows as if the given number of hours had passed.
+func (db *database) age(hours int) {
+	db.exec(fmt.Sprintf(`UPDATE latchkit SET expires = expires - `+map[sqllock.Dialect]string{
+		sqllock.Postgres: `interval '%d hours'`,
+		sqllock.MySQL:    `INTERVAL %d HOUR`,
+		sqllock.SQLite:   `%d * 3600000`,
+	}[db.dialect], hours))
+}
+
 func (db *database) insertExpired(rows int) {
 	past := db.timeLiteral(time.Now().Add(-time.Hour))
 	var values []string
