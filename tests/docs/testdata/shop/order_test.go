@@ -12,6 +12,7 @@ import (
 	"github.com/gin-contrib/requestid"
 	"github.com/gin-contrib/timeout"
 	"github.com/gin-gonic/gin"
+	chimiddleware "github.com/go-chi/chi/v5/middleware"
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
@@ -24,20 +25,29 @@ func wantLease(ctx context.Context, t *testing.T) {
 	wantEqual(t, "the commit is under the order's lock", ok && strings.HasPrefix(lease.Key(), "order:") && ctx.Err() == nil, true)
 }
 
-// newOrderedGin returns the router of the gin page, with gin-contrib's middlewares.
-func newOrderedGin(timeout, transaction gin.HandlerFunc) *gin.Engine {
-	r, recovery, requestID, gzip := gin.New(), gin.Recovery(), requestid.New(), gzip.Gzip(gzip.DefaultCompression)
-	auth, user, pay := ginAuth, userHeader, ginPay
-	//docs:block docs/gin.md r.Use(recovery
+// pageTimeout is below the WriteTimeout of the production program, and fits its shutdown.
+const pageTimeout = 10 * time.Second
+
+func ginNothing(*gin.Context) {}
+
+// newOrderedGin returns the router of the gin page, with gin-contrib's middlewares and one of ginTimeouts.
+func newOrderedGin(timeoutName string, transaction, pay gin.HandlerFunc) *gin.Engine {
+	r, recovery, requestID, gzip := gin.New(), gin.RecoveryWithWriter(nil), requestid.New(), gzip.Gzip(gzip.DefaultCompression)
+	auth, user, timeout := ginAuth, userHeader, ginTimeouts[timeoutName]
+	if timeoutName == "gin-contrib" { // its section moves it before gzip
+		r.Use(timeout)
+		timeout = ginNothing
+	}
+	//docs:block docs/gin.md transaction, pay)
 	r.NoRoute(func(c *gin.Context) { c.String(http.StatusNotFound, "not found") })
 	r.NoMethod(func(c *gin.Context) { c.String(http.StatusMethodNotAllowed, "not allowed") })
 	r.HandleMethodNotAllowed = true
 	return r
 }
 
-// ginTimeouts are the two kinds of timeout that the page advises, of one minute each.
+// ginTimeouts are the two kinds of timeout that the page advises.
 var ginTimeouts = map[string]gin.HandlerFunc{
-	"gin-contrib": timeout.New(timeout.WithTimeout(time.Minute)),
+	"gin-contrib": timeout.New(timeout.WithTimeout(pageTimeout)),
 	"deadline":    ginDeadline(),
 }
 
@@ -47,10 +57,10 @@ func ginDeadline() gin.HandlerFunc {
 }
 
 func TestMiddlewareOrder_Gin(t *testing.T) {
-	for name, timeout := range ginTimeouts {
+	for name := range ginTimeouts {
 		t.Run(name, func(t *testing.T) {
 			startPodsOnRedis(t)
-			client := serveWeb(t, newOrderedGin(timeout, func(c *gin.Context) { c.Next(); wantLease(c.Request.Context(), t) }))
+			client := serveWeb(t, newOrderedGin(name, func(c *gin.Context) { c.Next(); wantLease(c.Request.Context(), t) }, ginPay))
 			client.wantAuthenticated()
 			client.wantOrderLocked()
 			client.wantReplayed() // the client accepts gzip, and fails on a body that is cut off
@@ -65,10 +75,10 @@ func TestMiddlewareOrder_Gin(t *testing.T) {
 
 // A handler that outlasts the timeout keeps its lock and gin's context, and its response is stored.
 func TestMiddlewareOrder_GinHandlerOutlastsTheTimeout(t *testing.T) {
-	for name, timeout := range ginTimeouts {
+	for name := range ginTimeouts {
 		t.Run(name, func(t *testing.T) {
 			withPods(t, func(t *testing.T) {
-				r := newOrderedGin(timeout, func(*gin.Context) {})
+				r := newOrderedGin(name, ginNothing, ginPay)
 				runs := 0
 				work = func(context.Context) error {
 					runs++
@@ -94,29 +104,32 @@ func TestMiddlewareOrder_GinHandlerOutlastsTheTimeout(t *testing.T) {
 	}
 }
 
-func TestMiddlewareOrder_Echo(t *testing.T) {
-	startPodsOnRedis(t)
+// newOrderedEcho returns the router of the echo page. Its transaction calls commit.
+func newOrderedEcho(commit func(context.Context)) http.Handler {
 	e, recovery, requestID, gzip := echo.New(), middleware.Recover(), middleware.RequestID(), middleware.Gzip()
-	bodyLimit, auth, contextTimeout := middleware.BodyLimit("1M"), echo.WrapMiddleware(httpAuth), middleware.ContextTimeout(time.Minute)
+	bodyLimit, auth, contextTimeout := middleware.BodyLimit("1M"), echo.WrapMiddleware(httpAuth), middleware.ContextTimeout(pageTimeout)
 	user, pay := func(c echo.Context) (string, error) { return c.Request().Header.Get("User"), nil }, echoPay
 	transaction := func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
-			defer wantLease(c.Request().Context(), t)
+			defer commit(c.Request().Context())
 			return next(c)
 		}
 	}
 	//docs:block docs/echo.md e.Use(recovery
+	return e
+}
 
-	client := serveWeb(t, e)
+func TestMiddlewareOrder_Echo(t *testing.T) {
+	startPodsOnRedis(t)
+	client := serveWeb(t, newOrderedEcho(func(ctx context.Context) { wantLease(ctx, t) }))
 	client.wantAuthenticated()
 	client.wantOrderLocked()
 	client.wantReplayed()
 }
 
-func TestMiddlewareOrder_NetHTTP(t *testing.T) {
-	startPodsOnRedis(t)
-	next := func(h http.Handler) http.Handler { return h }
-	mux, server, recovery, gzip, pay := http.NewServeMux(), new(http.Server), next, next, httpPay
+// newOrderedHTTP returns the router of the net/http page. Its transaction calls commit.
+func newOrderedHTTP(commit func(context.Context)) http.Handler {
+	mux, server, recovery, gzip, pay := http.NewServeMux(), new(http.Server), chimiddleware.Recoverer, closingGzip, httpPay
 	type userKey struct{}
 	userID := func(ctx context.Context) string { return ctx.Value(userKey{}).(string) }
 	auth := func(next http.Handler) http.Handler {
@@ -127,12 +140,16 @@ func TestMiddlewareOrder_NetHTTP(t *testing.T) {
 	transaction := func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			next.ServeHTTP(w, r)
-			wantLease(r.Context(), t)
+			commit(r.Context())
 		})
 	}
 	//docs:block docs/nethttp.md http.TimeoutHandler(
+	return server.Handler
+}
 
-	client := serveWeb(t, server.Handler)
+func TestMiddlewareOrder_NetHTTP(t *testing.T) {
+	startPodsOnRedis(t)
+	client := serveWeb(t, newOrderedHTTP(func(ctx context.Context) { wantLease(ctx, t) }))
 	client.wantAuthenticated()
 	client.wantOrderLocked()
 	client.wantReplayed()
