@@ -15,7 +15,8 @@ type Backend interface {
 	Name() string
 
 	// Acquire makes one attempt to take the lock. It is idempotent: an owner that repeats the
-	// call, for example after a lost reply, is granted the lock again.
+	// call, for example after a lost reply, is granted the lock again. A repeated call never shortens
+	// the hold, not even after Extend.
 	//
 	// A *NotAcquiredError describes the current holder. After any other error the lock may have
 	// been granted, or may be granted later, so the engine rolls the attempt back with Release.
@@ -87,7 +88,8 @@ type Hold struct {
 
 	// Join is the Owner of a hold that another process exported. The new hold is granted beside
 	// it, or fails with ErrGone or ErrTaken if it has ended. The key is free when both have ended.
-	// Unless Resumed is set, the new hold never completes the key.
+	// Each has its own deadline, which calls for the other do not change. Unless Resumed is set, the
+	// new hold never completes the key.
 	Join string
 
 	// Parked is set for the hold that keeps a transferred key locked until a worker resumes it. It
