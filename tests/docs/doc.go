@@ -7,6 +7,8 @@
 // contains the text, and "//docs:part" for one declaration or paragraph of such a block. The flag
 // -shop.run selects among these tests.
 //
+// The wiring test of docs/testing.md also runs on the right and wrong routers of testdata/wiring.
+//
 // The program of docs/production.md runs as a process, with testdata/production as the reader's code.
 // With LATCHKIT_REQUIRE_PROMTOOL=1, promtool evaluates the shipped alerts on its metrics.
 package docs

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gin-gonic/gin"
 
+	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/ginlock"
 )
 
@@ -82,5 +83,51 @@ func TestGin_WithSuccess(t *testing.T) {
 			s.want(req.key, req, status, 1)
 			s.want(req.key+", retried", req, status, reruns)
 		}
+	})
+}
+
+// RegisterHandlers stands for the function that oapi-codegen generates.
+func RegisterHandlers(router gin.IRouter, handler gin.HandlerFunc) {
+	router.POST("/orders/:order/pay", handler)
+	router.POST("/orders", func(c *gin.Context) { c.Status(http.StatusCreated) })
+	router.GET("/orders/:order", ginNothing)
+}
+
+func TestGin_GeneratedServer(t *testing.T) {
+	startPodsOnRedis(t)
+	r, auth, user := gin.New(), ginAuth, userHeader
+	handlers := func(c *gin.Context) {
+		if core.Do(c, locks, "order:"+c.Param("order"), work) != nil { // a strict handler gets c as its context
+			c.Status(http.StatusBadGateway)
+			return
+		}
+		c.String(http.StatusCreated, "paid")
+	}
+	//docs:block docs/gin.md RegisterHandlers(
+
+	client := serveWeb(t, r)
+	client.wantAuthenticated()
+	client.wantOrderLocked()
+	client.wantReplayed()
+
+	defer hold(t, "order:7")()
+	wantEqual(t, "another spelling of a held order", client.do(http.MethodPost, "/orders/07/pay", "").status, http.StatusConflict)
+	wantEqual(t, "a read of that order", client.do(http.MethodGet, "/orders/7", "").status, http.StatusOK)
+	wantEqual(t, "a route without the parameter", client.do(http.MethodPost, "/orders", "").status, http.StatusCreated)
+}
+
+func TestGin_CommitFailsAfterTheResponse(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		r := newOrderedGin("deadline", func(c *gin.Context) {
+			c.Next()
+			ginlock.MarkFailed(c)
+			c.Status(http.StatusInternalServerError)
+		}, ginPay)
+
+		runs := countWork(0)
+		for range 2 {
+			wantEqual(t, "the status", send(t.Context(), r, payPath, "", "User", "ada", "Idempotency-Key", "k").Code, http.StatusCreated)
+		}
+		wantEqual(t, "runs", runs.Load(), 2)
 	})
 }

@@ -26,7 +26,8 @@ func startMiniredis(t *testing.T) *miniredis.Miniredis {
 
 func TestMiniredis_Replay(t *testing.T) {
 	startMiniredis(t)
-	first, retry := postPayment(newRouter(locks[0])), postPayment(newRouter(locks[1]))
+	countWork(0)
+	first, retry := postPayment(newRouter(locks[0], work), "click"), postPayment(newRouter(locks[1], work), "click")
 	wantEqual(t, "status", retry.Code, http.StatusCreated)
 	wantEqual(t, "body", retry.Body.String(), first.Body.String())
 }
