@@ -1,6 +1,7 @@
 package shop
 
 import (
+	"context"
 	"net/http"
 	"strings"
 	"testing"
@@ -94,10 +95,22 @@ func RegisterHandlers(router gin.IRouter, handler gin.HandlerFunc) {
 }
 
 func TestGin_GeneratedServer(t *testing.T) {
+	t.Run("c as the context", func(t *testing.T) {
+		testGeneratedServer(t, func(ctx context.Context) context.Context { return ctx })
+	})
+	t.Run("the request's context", func(t *testing.T) {
+		testGeneratedServer(t, func(ctx context.Context) context.Context {
+			//docs:block docs/gin.md ctx.(*gin.Context)
+			return ctx
+		})
+	})
+}
+
+func testGeneratedServer(t *testing.T, contextOf func(context.Context) context.Context) {
 	startPodsOnRedis(t)
 	r, auth, user := gin.New(), ginAuth, userHeader
 	handlers := func(c *gin.Context) {
-		if core.Do(c, locks, "order:"+c.Param("order"), work) != nil { // a strict handler gets c as its context
+		if core.Do(contextOf(c), locks, "order:"+c.Param("order"), work) != nil { // a strict handler gets c as its context
 			c.Status(http.StatusBadGateway)
 			return
 		}
