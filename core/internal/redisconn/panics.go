@@ -24,7 +24,7 @@ func callClient(fn func() error) (err error) {
 	return err
 }
 
-// tryClient is [callClient] for a function without an error. It reports whether fn has returned.
-func tryClient(fn func()) bool {
-	return callClient(func() error { fn(); return nil }) == nil
+// tryClient is [callClient] for a function without an error.
+func tryClient(fn func()) {
+	_ = callClient(func() error { fn(); return nil })
 }
