@@ -27,7 +27,7 @@ func TestImportsPointDown(t *testing.T) {
 
 	// The lock protocol imports the transport, and no other backend does.
 	allowed["internal/redisstore"] = []string{module + "core/driver", module + "core/internal/redisconn", "github.com/redis/go-redis/v9"}
-	allowed["internal/redisconn"] = []string{module + "core/driver", module + "internal/errcause", "github.com/redis/go-redis/v9"}
+	allowed["internal/redisconn"] = []string{module + "core/driver", module + "internal/errcause", module + "internal/usercode", "github.com/redis/go-redis/v9"}
 
 	for dir, paths := range allowed {
 		pkg, err := build.ImportDir(dir, 0)
