@@ -116,4 +116,14 @@ var redisMutants = []mutant{
 		[]edit{{"core/internal/redisconn/pubsub.go", "callClient(sub.Close)", "sub.Close()"}},
 		test{pkg: "core/internal/redisconn", name: "TestPanic_InCloseOfSubscriptionIsAnError"},
 	},
+	{
+		"a panic in a probe is not logged",
+		[]edit{{"core/internal/redisconn/panics.go", "_ = callClient(func() error { fn(); return nil })", "defer func() { _ = recover() }()\nfn()"}},
+		test{pkg: "core/internal/redisconn", name: "TestPanic_InProbeIsLogged"},
+	},
+	{
+		"a panic on the subscription is not logged",
+		[]edit{{"core/internal/redisconn/pubsub.go", `w.guard.Call("Redis client (pub/sub)", fn)`, "func() bool { defer func() { _ = recover() }(); fn(); return true }()"}},
+		test{pkg: "core/internal/redisconn", name: "TestPanic_InSubscriptionMakesWaitersPoll/first_connection"},
+	},
 }

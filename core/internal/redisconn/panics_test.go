@@ -154,15 +154,31 @@ type panickingConn struct{ net.Conn }
 
 func (panickingConn) Write([]byte) (int, error) { panic("the counter is nil") }
 
+func withPanickingConn(o *redis.Options) {
+	o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+		return panickingConn{conn}, err
+	}
+}
+
 func TestPanic_InProbeIsNoOutage(t *testing.T) {
 	t.Parallel()
-	store := open(t, redistest.Start(t).NewClient(func(o *redis.Options) {
-		o.Dialer = func(ctx context.Context, network, addr string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, addr)
-			return panickingConn{conn}, err
-		}
-	}))
+	store := open(t, redistest.Start(t).NewClient(withPanickingConn))
 
 	_, err := store.Acquire(t.Context(), hold("k"))
 	want(t, err, driver.ErrInconclusive)
+}
+
+// A probe has no caller to return an error to, so only the log can show its panic.
+func TestPanic_InProbeIsLogged(t *testing.T) {
+	log := logtest.Capture(t)
+	store := open(t, redistest.Start(t).NewClient(withPanickingConn))
+
+	// The rate is shared, so the panic of an earlier test can suppress the first ones.
+	testwait.Until(t, "the stack of a probe in the log", func() bool {
+		_, err := store.Acquire(t.Context(), hold("k"))
+		want(t, err, driver.ErrInconclusive)
+		return strings.Contains(log.String(), "/probe.go:")
+	})
+	wantStack(t, log, "the counter is nil")
 }
