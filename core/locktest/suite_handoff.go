@@ -101,7 +101,9 @@ func testForceReleaseDuringHandOff(f *fixture) {
 		case <-time.After(wakeTimeout):
 			f.Fatal("a lease continues after ForceRelease")
 		}
-		f.release(f.acquire(two, "k"))
+
+		// A fallback ends the lease first and frees the key afterwards, so that holders never overlap.
+		f.release(f.acquire(two, "k", core.WithWait(wakeTimeout)))
 		f.want(next.Release(f.Context()), core.ErrLost)
 	}
 }
