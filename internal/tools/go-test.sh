@@ -29,6 +29,7 @@ run_verbosely() {
     grep -E '^(ok |SKIPPED | *--- SKIP)' "$log" || true
   else
     cat "$log"
+    grep -E '^ *--- FAIL' "$log" || true # repeated at the end, because a CI log may be truncated
     exit 1
   fi
 }
