@@ -4,6 +4,9 @@ import (
 	"compress/gzip"
 	"context"
 	"net/http"
+	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -117,4 +120,26 @@ func TestSetUp_HandlerStopsAtTheTimeout(t *testing.T) {
 			})
 		})
 	}
+}
+
+// With replay the handler's context has a timer of its own, so the handler can return before the
+// timeout's context has ended. Either timer may fire first, so the test needs many payments.
+func TestSetUp_GinHandlerStopsAtOnce(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		r := newOrderedGin("deadline", ginNothing, func(c *gin.Context) { <-c.Request.Context().Done() })
+
+		var wrong atomic.Int32
+		var clients sync.WaitGroup
+		for i := range 500 {
+			clients.Go(func() {
+				order := strconv.Itoa(i)
+				resp := send(t.Context(), r, "/orders/"+order+"/pay", "", "User", "ada", "Idempotency-Key", order, "Accept-Encoding", "gzip")
+				if resp.Code != http.StatusServiceUnavailable {
+					wrong.Add(1)
+				}
+			})
+		}
+		clients.Wait()
+		wantEqual(t, "payments without 503", wrong.Load(), 0)
+	})
 }
