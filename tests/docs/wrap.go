@@ -108,11 +108,23 @@ var (
 
 // pagePreludes declare what the fragments of a page use from its other blocks, or from another page.
 var pagePreludes = map[string]string{
-	"docs/gin.md":             "\nvar recovery, requestID, gzip, timeout, transaction gin.HandlerFunc\nvar handlers struct{}\nvar RegisterHandlers func(gin.IRouter, struct{})\n",
 	"docs/echo.md":            "\nvar recovery, requestID, gzip, bodyLimit, contextTimeout, transaction echo.MiddlewareFunc\n",
 	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\nvar confirm http.Handler\n",
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
+	"docs/gin.md": `
+type MiddlewareFunc func(*gin.Context)
+
+type GinServerOptions struct{ Middlewares []MiddlewareFunc }
+
+var (
+	recovery, requestID, gzip, timeout, transaction, identify gin.HandlerFunc
+
+	checkScopes                 MiddlewareFunc
+	handlers                    struct{}
+	RegisterHandlersWithOptions func(gin.IRouter, struct{}, GinServerOptions)
+)
+`,
 	"docs/testing.md": `
 var (
 	newRouter   func(core.Locker, func(context.Context) error) http.Handler

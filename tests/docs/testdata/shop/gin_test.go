@@ -87,9 +87,24 @@ func TestGin_WithSuccess(t *testing.T) {
 	})
 }
 
-// RegisterHandlers stands for the function that oapi-codegen generates.
-func RegisterHandlers(router gin.IRouter, handler gin.HandlerFunc) {
-	router.POST("/orders/:order/pay", handler)
+// These declarations stand for those that oapi-codegen generates.
+type (
+	MiddlewareFunc   func(*gin.Context)
+	GinServerOptions struct{ Middlewares []MiddlewareFunc }
+)
+
+const bearerAuthScopes = "bearerAuth.Scopes"
+
+func RegisterHandlersWithOptions(router gin.IRouter, handler gin.HandlerFunc, options GinServerOptions) {
+	router.POST("/orders/:order/pay", func(c *gin.Context) {
+		c.Set(bearerAuthScopes, []string{"pay"}) // after the group's middlewares
+		for _, middleware := range options.Middlewares {
+			if middleware(c); c.IsAborted() {
+				return
+			}
+		}
+		handler(c)
+	})
 	router.POST("/orders", func(c *gin.Context) { c.Status(http.StatusCreated) })
 	router.GET("/orders/:order", ginNothing)
 }
@@ -108,7 +123,12 @@ func TestGin_GeneratedServer(t *testing.T) {
 
 func testGeneratedServer(t *testing.T, contextOf func(context.Context) context.Context) {
 	startPodsOnRedis(t)
-	r, auth, user := gin.New(), ginAuth, userHeader
+	r, identify, user := gin.New(), ginAuth, sessionUser
+	checkScopes := func(c *gin.Context) {
+		if _, isSecured := c.Get(bearerAuthScopes); isSecured && c.GetString("userID") == "guest" {
+			c.AbortWithStatus(http.StatusForbidden)
+		}
+	}
 	handlers := func(c *gin.Context) {
 		if core.Do(contextOf(c), locks, "order:"+c.Param("order"), work) != nil { // a strict handler gets c as its context
 			c.Status(http.StatusBadGateway)
@@ -116,10 +136,11 @@ func testGeneratedServer(t *testing.T, contextOf func(context.Context) context.C
 		}
 		c.String(http.StatusCreated, "paid")
 	}
-	//docs:block docs/gin.md RegisterHandlers(
+	//docs:block docs/gin.md RegisterHandlersWithOptions(
 
 	client := serveWeb(t, r)
 	client.wantAuthenticated()
+	wantEqual(t, "a payment without the scope", client.pay("User", "guest").status, http.StatusForbidden)
 	client.wantOrderLocked()
 	client.wantReplayed()
 
