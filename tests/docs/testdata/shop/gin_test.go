@@ -3,6 +3,7 @@ package shop
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -113,12 +114,24 @@ func TestGin_GeneratedServer(t *testing.T) {
 	t.Run("c as the context", func(t *testing.T) {
 		testGeneratedServer(t, func(ctx context.Context) context.Context { return ctx })
 	})
-	t.Run("the request's context", func(t *testing.T) {
-		testGeneratedServer(t, func(ctx context.Context) context.Context {
-			//docs:block docs/gin.md ctx.(*gin.Context)
-			return ctx
-		})
-	})
+	t.Run("a copy of c", func(t *testing.T) { testGeneratedServer(t, strictContext) })
+}
+
+// strictContext returns the context with which a strict handler continues.
+func strictContext(ctx context.Context) context.Context {
+	//docs:block docs/gin.md ctx.(*gin.Context)
+	return ctx
+}
+
+func TestGin_StrictContext(t *testing.T) {
+	c, _ := gin.CreateTestContext(httptest.NewRecorder())
+	c.Request = httptest.NewRequest(http.MethodPost, payPath, nil)
+	c.Set("userID", "ada")
+	ctx := strictContext(c)
+
+	c.Set("userID", "bob") // gin reuses c for another request
+	wantEqual(t, "the user", ctx.Value("userID"), any("ada"))
+	wantEqual(t, "the context of a unit test", strictContext(t.Context()), t.Context())
 }
 
 func testGeneratedServer(t *testing.T, contextOf func(context.Context) context.Context) {
