@@ -31,6 +31,7 @@ type Lease struct {
 	released    bool
 	transferred bool // it was released by Transfer
 	kept        bool // its key will be completed; see markKept
+	submission  bool // its key names a submission; see keptkey.MarkSubmission
 	overdue     bool // its WithMaxHold has passed
 	awaited     bool // see markAwaitedLocked
 }

@@ -19,7 +19,8 @@
 //
 // [Once] stops a retry from repeating committed work. [Fence] stops a stale holder of a lock from
 // writing. Neither replaces the other. [Payments and idempotency] has a complete handler, and
-// [Fencing tokens] explains Fence.
+// [Fencing tokens] explains Fence. With a fallback, Fence fails during an outage, and
+// [FenceAllowDegraded] keeps committing.
 //
 // The package works with PostgreSQL, MySQL, MariaDB and SQLite, through database/sql, GORM and
 // pgx, and imports no driver. It uses one table, which the application creates with

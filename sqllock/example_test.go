@@ -3,6 +3,7 @@ package sqllock_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log"
 	"net/http"
@@ -60,6 +61,36 @@ func ExampleFence() {
 			return err
 		}
 		if _, err := tx.ExecContext(ctx, `UPDATE stock SET pieces = $1 WHERE sku = 'lamp'`, max(pieces-1, 0)); err != nil {
+			return err
+		}
+		return tx.Commit()
+	})
+	fmt.Println(err)
+}
+
+// With a fallback, the lamp is still sold while Redis is down, and never more often than it is in stock.
+func ExampleFenceAllowDegraded() {
+	err := core.Do(ctx, locks, "sku:lamp", func(ctx context.Context) error {
+		tx, err := db.BeginTx(ctx, nil)
+		if err != nil {
+			return err
+		}
+		defer tx.Rollback()
+
+		// During an outage this waits for the transactions of other processes, so the check follows it.
+		lease, _ := core.FromContext(ctx)
+		if err := sqllock.FenceAllowDegraded(ctx, sqllock.Postgres.Tx(tx), lease); err != nil {
+			return err
+		}
+
+		var pieces int
+		if err := tx.QueryRowContext(ctx, `SELECT pieces FROM stock WHERE sku = 'lamp'`).Scan(&pieces); err != nil {
+			return err
+		}
+		if pieces == 0 {
+			return errors.New("sold out")
+		}
+		if _, err := tx.ExecContext(ctx, `UPDATE stock SET pieces = $1 WHERE sku = 'lamp'`, pieces-1); err != nil {
 			return err
 		}
 		return tx.Commit()

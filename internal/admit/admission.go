@@ -171,6 +171,8 @@ func (a *Admission) acquire(i int, key, fingerprint string, mayWait bool, opts [
 	a.leases[i], a.ctx = lease, lease.Context()
 	if i == 0 && (g.Replay > 0 || g.Cooldown > 0) {
 		keptkey.Mark(a.ctx)
+	} else if a.submission != nil {
+		keptkey.MarkSubmission(a.ctx)
 	}
 	if g.RefuseDegraded && lease.Degraded() {
 		return errDegraded

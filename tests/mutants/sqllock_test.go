@@ -3,13 +3,33 @@ package mutants
 var sqllockMutants = []mutant{
 	{
 		"Fence accepts a degraded lease that has a token",
-		[]edit{{"sqllock/fence.go", "case lease.Degraded():", "case lease.Degraded() && lease.Fence() <= 0:"}},
+		[]edit{{"sqllock/fence.go", "policy == refuseDegraded:", "policy == refuseDegraded && lease.Fence() <= 0:"}},
 		test{pkg: "tests/sqllock", name: "TestFence_DegradedLeaseWithAToken"},
 	},
 	{
 		"Fence accepts a lease that became degraded while it waited",
 		[]edit{{"sqllock/fence.go", "leaseErr != nil {", "leaseErr != nil && hasEnded(lease) {"}},
 		test{pkg: "tests/sqllock", name: "TestFence_DegradedLeaseWithAToken"},
+	},
+	{
+		"FenceAllowDegraded does not take the next token",
+		[]edit{{"sqllock/fence.go", "token = newest + 1", "token = newest"}},
+		test{pkg: "tests/sqllock", name: "TestFenceAllowDegraded_RefusesAnEarlierHolder/sqlite/sql"},
+	},
+	{
+		"FenceAllowDegraded accepts a degraded lease on a submission",
+		[]edit{{"sqllock/fence.go", "keptkey.IsMarked(lease.Context()):", "keptkey.IsMarked(context.Background()):"}},
+		test{pkg: "tests/sqllock", name: "TestFenceAllowDegraded_WhichLease"},
+	},
+	{
+		"FenceAllowDegraded accepts a lease that has re-entered a submission's",
+		[]edit{{"core/marks.go", "other.hold == l.hold", "other == l"}},
+		test{pkg: "tests/sqllock", name: "TestFenceAllowDegraded_WhichLease"},
+	},
+	{
+		"FenceAllowDegraded accepts a degraded lease on a stream's idempotency key",
+		[]edit{{"internal/admit/admission.go", "keptkey.MarkSubmission(a.ctx)", ""}},
+		test{pkg: "tests/sqllock", name: "TestFenceAllowDegraded_WhichLeaseInAStream"},
 	},
 	{
 		"Fence accepts a lease that Close has told to stop",

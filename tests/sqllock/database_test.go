@@ -281,17 +281,22 @@ func (db *database) wantRows(table string, want int) {
 // cannot report that, so there it returns when a second transaction has begun.
 func (db *database) waitUntilBlocked() {
 	db.t.Helper()
-	testwait.Until(db.t, "a blocked statement", func() bool {
-		switch db.dialect {
-		case sqllock.Postgres:
-			return db.queryInt(`SELECT count(*) FROM pg_stat_activity
-				WHERE wait_event_type = 'Lock' AND application_name = current_setting('application_name')`) > 0
-		case sqllock.MySQL:
-			return db.queryInt(`SELECT count(*) FROM information_schema.processlist WHERE db = DATABASE() AND info LIKE 'INSERT%'`) > 0
-		default:
-			return db.Stats().InUse > 1
-		}
-	})
+	testwait.Until(db.t, "a blocked statement", func() bool { return db.isBlocked("INSERT") })
+}
+
+// isBlocked is the condition of waitUntilBlocked. MariaDB does not show whether a statement waits, so
+// there it reports whether one that begins with prefix is running.
+func (db *database) isBlocked(prefix string) bool {
+	db.t.Helper()
+	switch db.dialect {
+	case sqllock.Postgres:
+		return db.queryInt(`SELECT count(*) FROM pg_stat_activity
+			WHERE wait_event_type = 'Lock' AND application_name = current_setting('application_name')`) > 0
+	case sqllock.MySQL:
+		return db.queryInt(`SELECT count(*) FROM information_schema.processlist WHERE db = DATABASE() AND info LIKE ?`, prefix+"%") > 0
+	default:
+		return db.Stats().InUse > 1
+	}
 }
 
 // skipSQLite skips a test that needs two writing transactions at once.
