@@ -23,14 +23,31 @@ import (
 	"github.com/latchkit/latchkit/grpclock"
 )
 
+// NewMux is the gateway of docs/rpc.md.
+func NewMux() *runtime.ServeMux {
+	headers := runtime.WithIncomingHeaderMatcher(func(name string) (string, bool) {
+		if strings.EqualFold(name, "Idempotency-Key") {
+			return name, true
+		}
+		return runtime.DefaultHeaderMatcher(name)
+	})
+	trailers := runtime.WithOutgoingTrailerMatcher(func(name string) (string, bool) {
+		return runtime.MetadataTrailerPrefix + name, !strings.HasSuffix(name, "-bin")
+	})
+	return runtime.NewServeMux(headers, trailers)
+}
+
+func TestGateway_RecipeIsDocumented(t *testing.T) { wantDocumented(t, "gateway_test.go", "NewMux") }
+
 // serveGateway serves POST /orders/{order}/pay as generated gateway code does, and returns the address.
+// The options replace settings of [NewMux].
 func serveGateway(t *testing.T, grpcAddr string, opts ...runtime.ServeMuxOption) string {
 	stub := dial(t, grpcAddr)
 
-	// The gateway would copy the binary trailer with the status details into an HTTP trailer as it is.
-	mux := runtime.NewServeMux(append(opts, runtime.WithOutgoingTrailerMatcher(func(name string) (string, bool) {
-		return runtime.MetadataTrailerPrefix + name, strings.HasPrefix(name, "x-")
-	}))...)
+	mux := NewMux()
+	for _, apply := range opts {
+		apply(mux)
+	}
 	err := mux.HandlePath(http.MethodPost, "/orders/{order}/pay", func(w http.ResponseWriter, r *http.Request, params map[string]string) {
 		_, marshaler := runtime.MarshalerForRequest(mux, r)
 		ctx, err := runtime.AnnotateContext(r.Context(), mux, r, unaryMethod)
@@ -47,9 +64,9 @@ func serveGateway(t *testing.T, grpcAddr string, opts ...runtime.ServeMuxOption)
 			return
 		}
 
-		// The gateway does not encode binary metadata for HTTP.
-		for i, value := range md.TrailerMD["x-sum-bin"] {
-			md.TrailerMD["x-sum-bin"][i] = connect.EncodeBinaryHeader([]byte(value))
+		// The gateway drops binary trailers, so the handler's is passed on as text.
+		for _, value := range md.TrailerMD["x-sum-bin"] {
+			md.TrailerMD.Append("x-sum", connect.EncodeBinaryHeader([]byte(value)))
 		}
 		runtime.ForwardResponseMessage(ctx, mux, marshaler, w, r, resp)
 	})
@@ -100,7 +117,7 @@ func gatewayClient(t *testing.T, addr string) client {
 		for name, values := range resp.Header {
 			header.Set(strings.TrimPrefix(name, runtime.MetadataHeaderPrefix), values...)
 		}
-		sum, _ := connect.DecodeBinaryHeader(resp.Trailer.Get(runtime.MetadataTrailerPrefix + "x-sum-bin"))
+		sum, _ := connect.DecodeBinaryHeader(resp.Trailer.Get(runtime.MetadataTrailerPrefix + "x-sum"))
 		return grpcResult(string(message.GetPayload().GetBody()), err, header, metadata.Pairs("x-sum-bin", string(sum)))
 	}}
 }
@@ -108,12 +125,7 @@ func gatewayClient(t *testing.T, addr string) client {
 // A separate gateway needs a header matcher and the message types of the error details.
 func TestGateway_Configuration(t *testing.T) {
 	t.Parallel()
-	matcher := runtime.WithIncomingHeaderMatcher(func(name string) (string, bool) {
-		if strings.EqualFold(name, "Idempotency-Key") {
-			return name, true
-		}
-		return runtime.DefaultHeaderMatcher(name)
-	})
+	withoutMatcher := runtime.WithIncomingHeaderMatcher(runtime.DefaultHeaderMatcher)
 	// This test links errdetails, so an empty registry stands in for a program that does not.
 	withoutErrdetails := runtime.WithMarshalerOption(runtime.MIMEWildcard,
 		&runtime.JSONPb{MarshalOptions: protojson.MarshalOptions{Resolver: new(protoregistry.Types)}})
@@ -122,9 +134,9 @@ func TestGateway_Configuration(t *testing.T) {
 		opts         []runtime.ServeMuxOption
 		first, retry int
 	}{
-		"complete":           {[]runtime.ServeMuxOption{matcher}, http.StatusOK, http.StatusConflict},
-		"without matcher":    {nil, http.StatusBadRequest, http.StatusBadRequest},
-		"without errdetails": {[]runtime.ServeMuxOption{matcher, withoutErrdetails}, http.StatusOK, http.StatusInternalServerError},
+		"complete":           {nil, http.StatusOK, http.StatusConflict},
+		"without matcher":    {[]runtime.ServeMuxOption{withoutMatcher}, http.StatusBadRequest, http.StatusBadRequest},
+		"without errdetails": {[]runtime.ServeMuxOption{withoutErrdetails}, http.StatusOK, http.StatusInternalServerError},
 	} {
 		t.Run(name, func(t *testing.T) {
 			lock := grpclock.UnaryServerInterceptor(grpclock.Metadata("idempotency-key"),
@@ -139,5 +151,28 @@ func TestGateway_Configuration(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A client that sends "TE: trailers" can read a rejection, and gets its text trailer.
+func TestGateway_TrailersOfARejection(t *testing.T) {
+	t.Parallel()
+	locks := locktest.New(t)
+	lease, err := locks.Acquire(t.Context(), "order:42")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lease.Release(t.Context())
+	addr := serveGateway(t, serveGRPC(t, newGRPCServer(lockConfig{locker: locks}, pay)))
+
+	resp, body, err := post(t.Context(), newHTTPClient(t, false), "http://"+addr+"/orders/42/pay")
+	if err != nil {
+		t.Fatalf("the client cannot read the rejection: %v", err)
+	}
+	if resp.StatusCode != http.StatusConflict || !strings.Contains(string(body), grpclock.ReasonBusy) {
+		t.Errorf("got %d %s, want 409 with %s", resp.StatusCode, body, grpclock.ReasonBusy)
+	}
+	if resp.Trailer.Get(runtime.MetadataTrailerPrefix+"grpc-retry-pushback-ms") == "" {
+		t.Errorf("got the trailers %q, want the pushback among them", resp.Trailer)
 	}
 }

@@ -45,17 +45,21 @@ func Lock(intercept grpc.UnaryServerInterceptor) middleware.Middleware {
 	}
 }
 
-func TestKratos_RecipeIsDocumented(t *testing.T) {
-	source, sourceErr := os.ReadFile("kratos_test.go")
+func TestKratos_RecipeIsDocumented(t *testing.T) { wantDocumented(t, "kratos_test.go", "Lock") }
+
+// wantDocumented checks that docs/rpc.md shows a function exactly as a file of this package has it.
+func wantDocumented(t *testing.T, file, function string) {
+	t.Helper()
+	source, sourceErr := os.ReadFile(file)
 	page, pageErr := os.ReadFile("../../docs/rpc.md")
 	if sourceErr != nil || pageErr != nil {
 		t.Fatal(sourceErr, pageErr)
 	}
 
-	_, recipe, _ := strings.Cut(string(source), "\nfunc Lock(")
+	_, recipe, _ := strings.Cut(string(source), "\nfunc "+function+"(")
 	recipe, _, _ = strings.Cut(recipe, "\n}\n")
 	if recipe == "" || !strings.Contains(string(page), recipe) {
-		t.Error("docs/rpc.md does not show the function Lock of this file")
+		t.Errorf("docs/rpc.md does not show the function %s of %s", function, file)
 	}
 }
 
