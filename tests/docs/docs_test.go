@@ -116,7 +116,7 @@ func TestSafetyPage_CitesExistingTests(t *testing.T) {
 		t.Fatal(err)
 	}
 	var code strings.Builder
-	for _, folder := range []string{"core", "fallback", "ginlock", "tests/chaos", "tests/pglock"} {
+	for _, folder := range []string{"core", "fallback", "ginlock", "sqllock", "tests/chaos", "tests/pglock", "tests/sqllock"} {
 		err := filepath.WalkDir(filepath.Join(root, folder), func(file string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(file) != ".go" {
 				return err

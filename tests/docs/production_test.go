@@ -300,8 +300,8 @@ func productionBlock(t *testing.T, text string) block {
 	return b
 }
 
-// buildProduction builds the page's program for each backend, with and without a fallback, and in two
-// wrong orders.
+// buildProduction builds the page's program for each backend, with and without a fallback, in two
+// wrong orders, and with the payment of docs/fallback.md.
 func buildProduction(t *testing.T) string {
 	t.Helper()
 	service, _, err := splice("service.go", readText(t, "tests/docs/testdata/production/service.go"))
@@ -336,6 +336,7 @@ func buildProduction(t *testing.T) string {
 	} {
 		variants[name] = map[string]string{"main.go": toTest.Replace(main), "service.go": service}
 	}
+	variants["redisselling"] = map[string]string{"main.go": variants["redisfallback"]["main.go"], "service.go": sellThroughOutages(t, service)}
 	return buildVariants(t, "production", variants)
 }
 

@@ -112,6 +112,15 @@ var pagePreludes = map[string]string{
 	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\nvar confirm http.Handler\n",
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
+	"docs/fallback.md": `
+var (
+	tx          *sql.Tx
+	order       string
+	receipt     int64
+	err         error
+	payIfUnpaid func(context.Context, *sql.Tx, string) (int64, error)
+)
+`,
 	"docs/gin.md": `
 type MiddlewareFunc func(*gin.Context)
 

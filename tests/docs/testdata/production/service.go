@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"log"
 	"net/http"
 	"os"
@@ -74,6 +75,9 @@ func newRouter(pool *sql.DB) http.Handler {
 	//docs:block docs/echo.md e.HTTPErrorHandler
 	e.POST("/orders/:order/charge", func(c echo.Context) error {
 		receipt, err := payOnce(c.Request().Context(), c.Param("order"))
+		if errors.Is(err, errAlreadyPaid) {
+			return c.NoContent(http.StatusConflict)
+		}
 		if err != nil {
 			log.Print(err)
 			return err
