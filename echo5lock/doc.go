@@ -34,8 +34,10 @@
 //
 // Write through c.Response(), or the response is not stored for replay.
 //
-// The lock is released when the handler returns or panics, not when the client disconnects. A client
-// cannot keep it by sending its body slowly; see package [httplock].
+// The lock is released when the handler returns or panics, not when the client disconnects. Set the
+// server's ReadTimeout, or a client may keep the lock by sending its body slowly. The protection
+// that package [httplock] describes does not work behind a middleware whose writer has no Unwrap
+// method.
 //
 // # Rejections
 //

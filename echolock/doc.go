@@ -32,8 +32,10 @@
 // context ends with the cause [core.ErrLost]. After a locked request, the outer one is
 // restored.
 //
-// The lock is released when the handler returns or panics, not when the client disconnects. A client
-// cannot keep it by sending its body slowly; see package [httplock].
+// The lock is released when the handler returns or panics, not when the client disconnects. Set the
+// server's ReadTimeout, or a client may keep the lock by sending its body slowly. The protection
+// that package [httplock] describes does not work behind a middleware whose writer has no Unwrap
+// method.
 //
 // # Rejections
 //

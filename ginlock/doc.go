@@ -35,8 +35,10 @@
 // it only if the engine has ContextWithFallback. After a locked request, the outer one is
 // restored.
 //
-// The lock is released when the handler returns or panics, not when the client disconnects. A client
-// cannot keep it by sending its body slowly; see package [httplock].
+// The lock is released when the handler returns or panics, not when the client disconnects. Set the
+// server's ReadTimeout, or a client can keep the lock by sending its body slowly. The protection
+// that package [httplock] describes does not work behind gin-contrib/gzip, gin-contrib/timeout or
+// another middleware whose writer has no Unwrap method.
 //
 // # Rejections
 //
