@@ -35,6 +35,7 @@ func TestWiringTest_NamesTheCause(t *testing.T) {
 		"Page":                     passes,
 		"Gin":                      passes,
 		"Echo":                     passes,
+		"Swapped":                  passes, // a limit that the page states
 		"LockAfterHandler":         `the order is not locked.*a handler follows` + fails,
 		"LockInMiddlewares":        `the order is not locked.*a handler follows` + fails,
 		"IdempotencyInMiddlewares": `a failure counts as a success.*a handler follows` + fails,

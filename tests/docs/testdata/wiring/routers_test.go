@@ -72,6 +72,7 @@ func TestRouters(t *testing.T) {
 		"Page":           newRouterOfPage,
 		"Gin":            onGin(func(r *gin.Engine, pay gin.HandlerFunc) { r.POST(route, idempotency, lock, pay) }),
 		"Echo":           onEcho(echolock.Idempotency(ada, time.Hour), echolock.ByParam("order")),
+		"Swapped":        onGin(func(r *gin.Engine, pay gin.HandlerFunc) { r.POST(route, lock, idempotency, pay) }),
 		"WrapMiddleware": onEcho(echo.WrapMiddleware(httplock.Idempotency(ada, time.Hour)), echolock.ByParam("order")),
 
 		"LockAfterHandler":         onGin(func(r *gin.Engine, pay gin.HandlerFunc) { r.POST(route, idempotency, pay, lock) }),
