@@ -14,6 +14,18 @@ import (
 	"github.com/latchkit/latchkit/ginlock"
 )
 
+func TestGin_LockAndReplay(t *testing.T) {
+	startPodsOnRedis(t)
+	r, auth, pay := gin.New(), ginAuth, ginPay
+	//docs:block docs/gin.md as set by auth
+	//docs:block docs/gin.md ginlock.ByParam("order"), pay)
+
+	client := serveWeb(t, r)
+	client.wantAuthenticated()
+	client.wantOrderLocked()
+	client.wantReplayed()
+}
+
 func TestGin_ErrorHandler(t *testing.T) {
 	startPodsOnRedis(t)
 	r, pay := gin.New(), ginPay
