@@ -18,7 +18,8 @@
 //   - A failover keeps locks and results only if the promoted standby was synchronous.
 //   - A crash or failover may undo the latest releases. Those keys stay locked for the rest of their
 //     TTL, a minute at most.
-//   - A result is not stored in the handler's transaction, so a payment still needs sqllock.Once.
+//   - A result is not stored in the handler's transaction, so a payment still needs sqllock.Once
+//     and sqllock.Fence.
 //   - Locks in Redis and locks in PostgreSQL do not exclude each other.
 //   - lockctl does not work, because it has no driver.
 //
