@@ -82,6 +82,36 @@ var redisMutants = []mutant{
 		test{pkg: "core/internal/redisstore", name: "TestFence_GrowsAheadOfTheClock/plain"},
 	},
 	{
+		"a starved process takes its slow dial for an outage",
+		[]edit{{"core/internal/redisconn/probe.go", "probeDialTimeout+cpuAllowance()", "probeDialTimeout"}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_TimeoutsAllowForStarvation"},
+	},
+	{
+		"a starved process takes its slow read for an outage",
+		[]edit{{"core/internal/redisconn/probe.go", "probeReplyTimeout + cpuAllowance()", "probeReplyTimeout"}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_TimeoutsAllowForStarvation"},
+	},
+	{
+		"a starved process does not notice that it is short of CPU",
+		[]edit{{"core/internal/redisconn/starvation.go", "runtime.Gosched()", "_ = runtime.Gosched"}},
+		test{pkg: "core/internal/redisconn", name: "TestCPUAllowance_WaitsBehindOtherGoroutines"},
+	},
+	{
+		"a starved process waits for a hung server without a limit",
+		[]edit{{"core/internal/redisconn/starvation.go", "min(probeSteps*time.Since(began), maxCPUAllowance)", "probeSteps * time.Since(began)"}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_TimeoutsAllowForStarvation"},
+	},
+	{
+		"a starved process leaves its fallback in the middle of a hang",
+		[]edit{{"core/internal/redisconn/health.go", "case run.showsOngoingOutageLocked(h.replies.Load()):", "case false:"}},
+		test{pkg: "core/internal/redisconn", name: "TestDiagnose_OutageLastsDuringALongProbe"},
+	},
+	{
+		"a starved process falls back because of an outage that has ended",
+		[]edit{{"core/internal/redisconn/health.go", "stateDown && run.replies == replies &&", "stateDown &&"}},
+		test{pkg: "core/internal/redisconn", name: "TestDiagnose_OutageLastsDuringALongProbe"},
+	},
+	{
 		"a panic after a late dial ends the process",
 		[]edit{{"core/internal/redisconn/probe.go", "callClient(d.conn.Close)", "d.conn.Close()"}},
 		test{pkg: "core/internal/redisconn", name: "TestProbe_ClosePanics/late_dial"},

@@ -6,8 +6,13 @@ import (
 	"time"
 )
 
-// probeInterval is how long the result of a probe is reused.
-const probeInterval = 100 * time.Millisecond
+const (
+	// probeInterval is how long the result of a probe is reused.
+	probeInterval = 100 * time.Millisecond
+	// maxOutageAge is how long a failed probe counts while the next one has no result. It is longer
+	// than the usual pause between the calls of an open breaker, which is 2 s or a minute.
+	maxOutageAge = 2 * time.Minute
+)
 
 // health decides whether a server is down.
 //
@@ -122,6 +127,12 @@ func (run *probeRun) isCurrentLocked(replies uint64) bool {
 	return isRunning || time.Since(run.ended) < probeInterval
 }
 
+// showsOngoingOutageLocked reports whether run has failed recently, and nothing has received a reply
+// since it began.
+func (run *probeRun) showsOngoingOutageLocked(replies uint64) bool {
+	return run.result.state == stateDown && run.replies == replies && time.Since(run.ended) < maxOutageAge
+}
+
 // diagnose returns the state of the server, for a request that began at since and got no reply. It
 // waits for a probe until the deadline at most.
 func (h *health) diagnose(since, deadline time.Time) probeResult {
@@ -135,7 +146,13 @@ func (h *health) diagnose(since, deadline time.Time) probeResult {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	switch run := h.finished; {
-	case run == nil || run.ended.Before(since.Add(-probeInterval)):
+	case run == nil:
+		return probeResult{state: stateUnknown}
+	case run.showsOngoingOutageLocked(h.replies.Load()):
+		// In a process that is short of CPU, probes outlast requests. Most requests of an outage would
+		// otherwise show none, and a fallback would close its breaker.
+		return run.result
+	case run.ended.Before(since.Add(-probeInterval)):
 		return probeResult{state: stateUnknown}
 	case run.result.state == stateDown && run.replies != h.replies.Load():
 		return probeResult{state: stateUp}
