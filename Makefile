@@ -229,6 +229,10 @@ test-outages: servers ## Test long outages, every failover of pglock and every s
 	$(RUN_TESTS) 'TestRecovery TestWithMaxMemory TestFailover TestStatements_ReadOnlyTheirRows TestPadding_BurstReadsOnlyItsRows' \
 		-p 1 -count=1 -timeout 1h ./tests/outage ./tests/pglock -v -outages.all
 
+.PHONY: test-starved
+test-starved: servers ## Test the fallback of a process that is short of CPU, with a healthy and a hung Redis; takes about 3 minutes
+	$(RUN_TESTS) 'TestStarved_.*' -count=1 ./tests/outage -v -outages.starved
+
 .PHONY: test-clients
 test-clients: servers ## Test every combination of go-redis client type and options; takes about 3 minutes
 	$(RUN_TESTS) TestClientMatrix ./core/internal/redisconn -count=1 -timeout 15m -matrix.full

@@ -4,6 +4,7 @@
 //
 //	make quick PKG=tests/outage    one case of each kind
 //	make test-outages              all cases, at the size of an hour's outage
+//	make test-starved              a service that is short of CPU
 //
 // The tests measure the heap, so they do not run in parallel.
 package outage_test
@@ -11,6 +12,7 @@ package outage_test
 import (
 	"flag"
 	"log/slog"
+	"os"
 	"runtime"
 	"testing"
 
@@ -24,6 +26,10 @@ var runAll = flag.Bool("outages.all", false, "run all cases, which takes minutes
 func TestMain(m *testing.M) {
 	logging.Disable()
 	slog.SetDefault(slog.New(slog.DiscardHandler))
+	if os.Getenv(redisAddrEnv) != "" {
+		runInstance()
+		return
+	}
 	sqltest.Main(m)
 }
 

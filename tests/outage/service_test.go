@@ -123,15 +123,21 @@ func (s *service) startCooldowns(t *testing.T, n int) []string {
 
 // startTraffic sends 20 new payments a second. stop returns how often each status has occurred.
 func (s *service) startTraffic(t *testing.T) (stop func() (statuses map[int]int)) {
+	return startRequests(t, 50*time.Millisecond, func(i int) int { return s.pay(fmt.Sprint("new-", i)).Code })
+}
+
+// startRequests calls send in each interval, without waiting for earlier calls. stop waits for them
+// all, and returns how often each status has occurred.
+func startRequests(t *testing.T, interval time.Duration, send func(i int) (status int)) (stop func() (statuses map[int]int)) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var requests sync.WaitGroup
 	var mu sync.Mutex
 	statuses := map[int]int{}
 
 	requests.Go(func() {
-		for i, tick := 0, time.Tick(50*time.Millisecond); ctx.Err() == nil; i++ {
+		for i, tick := 0, time.Tick(interval); ctx.Err() == nil; i++ {
 			requests.Go(func() {
-				status := s.pay(fmt.Sprint("new-", i)).Code
+				status := send(i)
 				mu.Lock()
 				defer mu.Unlock()
 				statuses[status]++
