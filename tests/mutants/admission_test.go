@@ -84,4 +84,34 @@ var admissionMutants = []mutant{
 		[]edit{{"ginlock/chain.go", "return c.Request })", "return r })"}},
 		test{pkg: "ginlock", name: "TestPanic_RecycledContextIsNotAborted"},
 	},
+	{
+		"in gin a panic turns a buffered success into a 500 with its body",
+		[]edit{{"ginlock/chain.go", " || c.Writer.Size() > 0", ""}},
+		test{pkg: "tests/stacks", name: "TestGinPanic_StatusMatchesTheBody"},
+	},
+	{
+		"in gin a panic behind a buffering timeout gets an empty 200",
+		[]edit{{"ginlock/chain.go", "c.Writer.Size() > 0", "c.Writer.Size() >= 0"}},
+		test{pkg: "tests/stacks", name: "TestGinPanic_StatusMatchesTheBody"},
+	},
+	{
+		"a form that overrides its method gets 500",
+		[]edit{{"internal/admit/web/internal/extract/form.go", "|| len(r.PostForm) > 0", "|| r.Method == methodQuery && len(r.PostForm) > 0"}},
+		test{pkg: "tests/stacks", name: "TestMethodOverride_FormIsReplayed"},
+	},
+	{
+		"all consumed forms of a QUERY have one fingerprint",
+		[]edit{{"internal/admit/web/internal/extract/form.go", "hasFormMethod(r) && r.PostForm != nil", "r.PostForm != nil"}},
+		test{pkg: "internal/admit/web", name: "TestForm_BodyOfOtherMethodsIsNotAParsedForm"},
+	},
+	{
+		"a middleware logs a conflict once for each key",
+		[]edit{{"internal/admit/misuse.go", `quotedValue.ReplaceAllString(text, "")`, `regexp.MustCompile("^(.*?)"+quotedValue.String()).ReplaceAllString(text, "$1")`}},
+		test{pkg: "internal/admit", name: "TestRefuse_LogsConflictsOfAllKeysAsOneMistake/middleware"},
+	},
+	{
+		"RefusalOf logs a conflict once for each key",
+		[]edit{{"internal/admit/misuse.go", "quotedKey.ReplaceAllString(", `regexp.MustCompile("^"+quotedKey.String()).ReplaceAllString(`}},
+		test{pkg: "internal/admit", name: "TestRefuse_LogsConflictsOfAllKeysAsOneMistake/handler"},
+	},
 }
