@@ -39,10 +39,13 @@ const (
 
 	// panicGuardsRelease has the same formats too.
 	panicGuardsRelease = "29d25e8d6acaf9c3538911b425ee3c3b9cd94790"
+
+	// ginChainRelease has the same formats too: Redis 2, SQL 1 and pglock's table 1.
+	ginChainRelease = "11008e02e836e45d6397d081369afec4ca39e768"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
