@@ -43,7 +43,7 @@
 //   - Put checks such as "already paid?" inside the function. Outside it, a retry fails the check
 //     instead of getting the stored value.
 //   - A paused process keeps its row locks, and retries wait for them. In PostgreSQL, set
-//     idle_in_transaction_session_timeout.
+//     idle_in_transaction_session_timeout, above the timeout of any call that a transaction waits for.
 //
 // # Errors
 //
