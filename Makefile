@@ -230,7 +230,7 @@ test-outages: servers ## Test long outages, every failover of pglock and every s
 		-p 1 -count=1 -timeout 1h ./tests/outage ./tests/pglock -v -outages.all
 
 .PHONY: test-starved
-test-starved: servers ## Test the fallback of a process that is short of CPU, with a healthy and a hung Redis; takes about 3 minutes
+test-starved: servers ## Test the fallback of a process that is short of CPU, with a healthy and a hung Redis; takes about 4 minutes
 	$(RUN_TESTS) 'TestStarved_.*' -count=1 ./tests/outage -v -outages.starved
 
 .PHONY: test-clients

@@ -83,8 +83,13 @@ var redisMutants = []mutant{
 	},
 	{
 		"a starved process takes its slow dial for an outage",
-		[]edit{{"core/internal/redisconn/probe.go", "probeDialTimeout+cpuAllowance()", "probeDialTimeout"}},
+		[]edit{{"core/internal/redisconn/probe.go", "probeDialTimeout+allowance", "probeDialTimeout"}},
 		test{pkg: "core/internal/redisconn", name: "TestProbe_TimeoutsAllowForStarvation"},
+	},
+	{
+		"a starved process takes the client's DialTimeout for an outage",
+		[]edit{{"core/internal/redisconn/probe.go", "if !result.wasCutShort {", "if true {"}},
+		test{pkg: "core/internal/redisconn", name: "TestProbe_DialTimeoutWithinTheAllowance"},
 	},
 	{
 		"a starved process takes its slow read for an outage",

@@ -62,12 +62,19 @@ func TestStarved_DoesNotFallBackBesideAHealthyRedis(t *testing.T) {
 // A busy instance takes longer to find a hang. It must then stay on local locks until Redis is back.
 func TestStarved_FallsBackInAHang(t *testing.T) {
 	requireStarved(t)
-	for _, requests := range []int{0, 4, 16, 48} {
-		t.Run(fmt.Sprint(requests, " requests"), func(t *testing.T) {
-			server := redistest.Start(t) // with TLS, the client's DialTimeout would end each probe after 5 s
-			in := startInstance(t, server.Addr(), nil)
+	for _, c := range []struct {
+		requests int
+		usesTLS  bool
+	}{{0, false}, {4, false}, {16, false}, {48, false}, {16, true}, {48, true}} {
+		t.Run(fmt.Sprint(c.requests, " requests, TLS ", c.usesTLS), func(t *testing.T) {
+			cert := redistest.NewCertificate(t)
+			server, addr := redistest.StartTLS(t, cert)
+			if !c.usesTLS {
+				addr, cert = server.Addr(), nil
+			}
+			in := startInstance(t, addr, cert)
 			testwait.Until(t, "the instance takes a payment", func() bool { return in.post("/orders/first/pay") == http.StatusCreated })
-			in.keepBusy(t, requests)
+			in.keepBusy(t, c.requests)
 
 			server.Pause()
 			paused := time.Now()

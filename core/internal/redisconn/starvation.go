@@ -1,6 +1,7 @@
 package redisconn
 
 import (
+	"errors"
 	"runtime"
 	"sync/atomic"
 	"time"
@@ -12,6 +13,10 @@ const (
 	probeSteps      = 10 // how many such waits a dial with TLS, or a reply, is allowed
 	maxCPUAllowance = 30 * time.Second
 )
+
+// errDialCutShort means that a dialer's own timeout has passed within the allowance. go-redis's
+// DialTimeout, 5 s by default, includes the TLS handshake, for which a starved process can need longer.
+var errDialCutShort = errors.New("the dialer gave up while the process was short of CPU")
 
 // testHookYield lets a test add to the wait that cpuAllowance measures.
 var testHookYield atomic.Pointer[func()]

@@ -2,9 +2,11 @@ package redisconn
 
 import (
 	"context"
+	"errors"
 	"net"
 	"runtime"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
 // never is a delay that no probe waits for.
@@ -100,6 +103,56 @@ func TestProbe_SentinelAndClusterAllowForStarvation(t *testing.T) {
 			t.Errorf("the probe of a seed that refuses connections found the state %d, want %d (down)", got, stateDown)
 		}
 	})
+}
+
+func TestConnect_ReportsADialThatWasCutShort(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		name              string
+		cpuWait, dialTime time.Duration
+		dialErr           error
+		want              bool
+	}{
+		{"starved", 501 * ms, 5000 * ms, context.DeadlineExceeded, true},
+		{"starved/the allowance is used up", 499 * ms, 5000 * ms, context.DeadlineExceeded, false},
+		{"starved/refused", 501 * ms, 0, syscall.ECONNREFUSED, false},
+		{"a little busy", 100 * ms, 500 * ms, context.DeadlineExceeded, false},
+		{"free core", 0, 500 * ms, context.DeadlineExceeded, false},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				starve(t, c.cpuWait)
+				_, err := connect(func(context.Context) (net.Conn, error) {
+					time.Sleep(c.dialTime)
+					return nil, c.dialErr
+				})
+				if !errors.Is(err, c.dialErr) || errors.Is(err, errDialCutShort) != c.want {
+					t.Errorf("connect returned %v, want %v, and cut short: %v", err, c.dialErr, c.want)
+				}
+			})
+		})
+	}
+}
+
+// The client's dialer always times out, so a starved process tries a connection of its own.
+func TestProbe_DialTimeoutWithinTheAllowance(t *testing.T) {
+	cert := redistest.NewCertificate(t)
+	server, addr := redistest.StartTLS(t, cert)
+	timeOut := func(context.Context, string, string) (net.Conn, error) { return nil, context.DeadlineExceeded }
+	h := newServerHealth(&redis.Options{Network: "tcp", Addr: addr, TLSConfig: cert.Config(), Dialer: timeOut})
+	h.replies.Add(1)
+
+	waitForCPU := func() { time.Sleep(300 * time.Millisecond) }
+	testHookYield.Store(&waitForCPU)
+	defer testHookYield.Store(nil)
+
+	if got := h.probe().state; got != stateUp {
+		t.Errorf("the probe of a healthy server found the state %d, want %d (up)", got, stateUp)
+	}
+	server.Kill()
+	if got := h.probe().state; got != stateDown {
+		t.Errorf("the probe of a stopped server found the state %d, want %d (down)", got, stateDown)
+	}
 }
 
 // This uses the real scheduler. Its bound is a lower one, so a busy machine cannot make it fail.
