@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../../
 require (
 	github.com/go-co-op/gocron/v2 v2.16.2
 	github.com/google/uuid v1.6.0
-	github.com/latchkit/latchkit v0.0.0-20261231022927-845370a5af5c
+	github.com/latchkit/latchkit v0.0.0-20261231032445-2105daf83f2e
 )
 
 require (
