@@ -45,10 +45,13 @@ const (
 
 	// degradedFenceRelease adds FenceAllowDegraded, and has the same formats too.
 	degradedFenceRelease = "15011307410eff64b6d0cff5703496e3c975c413"
+
+	// checkoutRelease adds examples/checkout, and has the same formats too.
+	checkoutRelease = "53c691c01f8dbb69ddaf9cbbe40ac6f4dd7e7ae1"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
