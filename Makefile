@@ -95,15 +95,15 @@ test-mariadb: ## Test sqllock on MariaDB, which it installs
 	go test -vet=off -count=1 ./tests/sqllock
 
 .PHONY: test-extras
-test-extras: servers ## Run the tests that need Prometheus' promtool or libfaketime, which it installs
-	internal/tools/install-extras.sh promtool faketime
+test-extras: servers ## Run the tests that need a server with a fake clock, or Prometheus' promtool, which it installs
+	internal/tools/install-extras.sh promtool
 	LATCHKIT_REQUIRE_PROMTOOL=1 $(RUN_TESTS) TestRules_Promtool -run . -vet=off -count=1 ./tests/otellock
 	LATCHKIT_REQUIRE_PROMTOOL=1 $(RUN_TESTS) 'TestProduction_AlertFires.*' -vet=off -count=1 ./tests/docs
 ifeq ($(shell uname -s),Linux)
 	LATCHKIT_REQUIRE_FAKETIME=1 $(RUN_TESTS) TestFence_AlwaysGrows -run . -vet=off -count=1 ./internal/testutil/redistest ./core/internal/redisstore
 	LATCHKIT_REQUIRE_FAKETIME=1 $(RUN_TESTS) '$(addprefix TestChaos/,redis/clock-ahead redlock/clock-ahead redlock/forget)' -vet=off -count=1 ./tests/chaos
 else
-	@echo 'SKIPPED: the tests with libfaketime need Linux' >&2
+	@echo 'SKIPPED: the tests that fake the clock of a server need Linux' >&2
 endif
 
 # go test hides the output of a package that passes, including its reasons for skipping.
@@ -266,7 +266,6 @@ model-small: ## Explore the models of RedLock that have three nodes and two atte
 
 .PHONY: chaos
 chaos: servers ## Inject random faults into real servers for CHAOS (30m); SEED repeats a run
-	internal/tools/install-extras.sh faketime
 	LATCHKIT_REQUIRE_FAKETIME=1 $(RUN_TESTS) TestChaos ./tests/chaos -timeout 0 -v -chaos.duration $(CHAOS) -chaos.seed $(or $(SEED),0) -chaos.table $(CURDIR)/chaos.md
 	cat chaos.md
 

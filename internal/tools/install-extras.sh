@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Installs programs that only CI and the long tests need, if they are missing.
 #
-#   install-extras.sh [promtool] [faketime] [curl]
+#   install-extras.sh [promtool] [curl]
 #
-# promtool tests the alert rules, libfaketime changes a server's clock, and the tutorial uses curl.
+# promtool tests the alert rules, and the tutorial uses curl.
 set -euo pipefail
 . "$(dirname "${BASH_SOURCE[0]}")/packages.sh"
 
@@ -12,21 +12,12 @@ fail() {
   exit 1
 }
 
-# Keep these places in step with internal/testutil/redistest. The tests use libfaketime only on Linux.
-have_faketime() {
-  [ "$(uname -s)" != Linux ] ||
-    compgen -G '/usr/lib*/faketime/libfaketime.so.1' >/dev/null ||
-    compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null ||
-    compgen -G '/usr/local/lib/faketime/libfaketime.so.1' >/dev/null
-}
-
 missing=()
 for name in "$@"; do
   case $name in
     promtool) have promtool || missing+=(prometheus) ;;
-    faketime) have_faketime || missing+=(libfaketime) ;;
     curl) have curl || missing+=(curl) ;;
-    *) fail "unknown program $name: must be promtool, faketime or curl" ;;
+    *) fail "unknown program $name: must be promtool or curl" ;;
   esac
 done
 [ "${#missing[@]}" != 0 ] || exit 0

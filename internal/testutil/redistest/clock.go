@@ -1,30 +1,46 @@
 package redistest
 
 import (
+	_ "embed"
+	"encoding/binary"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
 )
 
-// clockEnv returns the environment that fakes the server's clock with libfaketime, which reads the
-// time from a file on every call.
+// clockSource is in testdata, because a C file beside the Go files would need cgo.
 //
-// Debian's redis-server hangs at start-up unless libc is preloaded too. The monotonic clock is left
-// alone, as it is when an operator or NTP sets the time.
+//go:embed testdata/clock.c
+var clockSource string
+
+// buildClockLibrary compiles the library that fakes a server's clock, and returns its path.
+func buildClockLibrary(t testing.TB) string {
+	t.Helper()
+	library := filepath.Join(t.TempDir(), "clock.so")
+
+	// The shell splits a CC such as "ccache gcc".
+	cmd := exec.Command("sh", "-c", `${CC:-cc} -shared -fPIC -x c - -o "$0"`, library)
+	cmd.Stdin = strings.NewReader(clockSource)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("redistest: compile testdata/clock.c with $CC or cc: %v\n%s", err, out)
+	}
+	return library
+}
+
+// clockEnv returns the environment that fakes the server's clock.
 func (s *Server) clockEnv() ([]string, error) {
-	if s.cfg.faketime == "" {
+	if !s.cfg.fakesClock {
 		return nil, nil
 	}
 	if err := s.writeClock(s.cfg.clock); err != nil {
 		return nil, err
 	}
-	return []string{
-		"LD_PRELOAD=" + s.cfg.faketime + ":libc.so.6",
-		"FAKETIME_TIMESTAMP_FILE=" + s.clockFile(),
-		"FAKETIME_NO_CACHE=1",
-		"DONT_FAKE_MONOTONIC=1",          // up to libfaketime 0.9.9
-		"FAKETIME_DONT_FAKE_MONOTONIC=1", // since
-	}, nil
+	return []string{"LD_PRELOAD=" + s.cfg.clockLibrary, "LATCHKIT_CLOCK_FILE=" + s.clockFile()}, nil
 }
 
 // SetClock changes the clock of a server started with [WithFaketime]: "+1h" and "-30s" are offsets
@@ -32,7 +48,7 @@ func (s *Server) clockEnv() ([]string, error) {
 // survives restarts.
 func (s *Server) SetClock(spec string) {
 	s.t.Helper()
-	if s.cfg.faketime == "" {
+	if !s.cfg.fakesClock {
 		s.t.Fatal("redistest: SetClock needs a server started with WithFaketime")
 	}
 	s.cfg.clock = spec
@@ -45,19 +61,36 @@ func (s *Server) clockFile() string { return filepath.Join(s.base, "clock") }
 
 // writeClock replaces the file atomically, because the server may read it at any time.
 func (s *Server) writeClock(spec string) error {
-	if spec == "" || spec[0] == 'x' {
-		spec = "+0 " + spec // libfaketime ignores a speed without an offset
+	setting, err := parseClock(spec)
+	if err != nil {
+		return err
 	}
+	content, err := binary.Append(nil, binary.NativeEndian, setting)
+	if err != nil {
+		return err
+	}
+
 	next := s.clockFile() + ".next"
-	if err := os.WriteFile(next, []byte(spec+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(next, content, 0o600); err != nil {
 		return err
 	}
 	return os.Rename(next, s.clockFile())
 }
 
-// removeFaketimeFiles removes the shared memory that libfaketime leaves behind when it is killed.
-func removeFaketimeFiles(pid int) {
-	for _, kind := range []string{"faketime_shm_%d", "sem.faketime_sem_%d"} {
-		_ = os.Remove(filepath.Join("/dev/shm", fmt.Sprintf(kind, pid)))
+// clockSetting is the content of the clock file. It has the layout of setting in testdata/clock.c.
+type clockSetting struct {
+	offsetMicros int64
+	speed        float64
+}
+
+func parseClock(spec string) (clockSetting, error) {
+	if offset, err := time.ParseDuration(spec); err == nil {
+		return clockSetting{offsetMicros: offset.Microseconds(), speed: 1}, nil
 	}
+	if factor, ok := strings.CutPrefix(spec, "x"); ok {
+		if speed, err := strconv.ParseFloat(factor, 64); err == nil && speed > 0 {
+			return clockSetting{speed: speed}, nil
+		}
+	}
+	return clockSetting{}, fmt.Errorf(`clock %q: must be an offset such as "+1h", or a positive speed such as "x0.5"`, spec)
 }

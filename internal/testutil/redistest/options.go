@@ -14,8 +14,10 @@ type config struct {
 	args     []string                          // added to the defaults, which they override
 	conf     func(port int, dir string) string // contents of a configuration file that the server may rewrite
 	sentinel bool
-	faketime string // libfaketime to preload; none when empty
-	clock    string
+
+	fakesClock   bool
+	clock        string // as for SetClock
+	clockLibrary string // the path of the library to preload
 }
 
 // WithArgs adds arguments of redis-server, as in WithArgs("--maxmemory", "2mb").
@@ -32,7 +34,7 @@ func WithPersistence() Option {
 // [Server.SetClock]. The test is skipped unless LATCHKIT_REQUIRE_FAKETIME=1.
 func WithFaketime(spec string) Option {
 	return func(c *config) {
-		c.faketime = "wanted"
+		c.fakesClock = true
 		c.clock = spec
 	}
 }
@@ -50,8 +52,9 @@ func configure(t testing.TB, opts []Option) config {
 		opt(&c)
 	}
 	c.binary = requireServer(t, c.binary)
-	if c.faketime != "" {
-		c.faketime = requireFaketime(t)
+	if c.fakesClock {
+		requireFaketime(t)
+		c.clockLibrary = buildClockLibrary(t)
 	}
 	return c
 }

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
@@ -29,32 +28,15 @@ func requireServer(t testing.TB, binary string) string {
 	return path
 }
 
-// requireFaketime returns the path of libfaketime, and skips the test unless the run has named it.
-// Servers built for another system bring their own allocator, with which libfaketime hangs or
-// crashes.
-func requireFaketime(t testing.TB) string {
+// requireFaketime skips the test unless the run has asked for fake clocks.
+func requireFaketime(t testing.TB) {
 	t.Helper()
 	if os.Getenv("LATCHKIT_REQUIRE_FAKETIME") != "1" {
-		skip(t, "needs libfaketime, and LATCHKIT_REQUIRE_FAKETIME=1 is not set; `make test-extras` sets it")
+		skip(t, "needs a server with a fake clock, and LATCHKIT_REQUIRE_FAKETIME=1 is not set; `make test-extras` sets it")
 	}
 	if runtime.GOOS != "linux" {
 		skip(t, "a server's clock can be faked on Linux only")
 	}
-	if os.Getenv("LATCHKIT_REDIS_SERVER") != "" {
-		skip(t, "only the clock of the system's own server can be faked, and LATCHKIT_REDIS_SERVER names another")
-	}
-	for _, pattern := range []string{
-		"/usr/lib/*/faketime/libfaketime.so.1",
-		"/usr/lib/faketime/libfaketime.so.1",
-		"/usr/lib64/faketime/libfaketime.so.1",
-		"/usr/local/lib/faketime/libfaketime.so.1",
-	} {
-		if found, _ := filepath.Glob(pattern); len(found) > 0 {
-			return found[0]
-		}
-	}
-	t.Fatal("LATCHKIT_REQUIRE_FAKETIME=1, and there is no libfaketime; the package is called faketime or libfaketime")
-	return ""
 }
 
 // reportedSkips limits the output to one line for each reason.

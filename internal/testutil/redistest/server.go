@@ -111,7 +111,6 @@ func (s *Server) cleanup() {
 func (s *Server) kill() {
 	if proc := s.running(); proc != nil {
 		proc.kill()
-		removeFaketimeFiles(proc.cmd.Process.Pid)
 	}
 }
 
@@ -172,7 +171,6 @@ func (s *Server) Stop() {
 	}
 	_ = proc.signal(resume)
 	proc.end(5 * time.Second)
-	removeFaketimeFiles(proc.cmd.Process.Pid)
 }
 
 // Restart kills the process if it is running, and starts it again with the same port and directory.
