@@ -127,6 +127,8 @@ type trial struct {
 	runs         atomic.Int32
 	disconnected chan struct{} // closed when the first attempt's connection context has ended
 	retryArrived chan struct{}
+
+	missedDisconnect atomic.Bool // the first run waited in vain for its own context to end
 }
 
 func (s *service) newTrial(m mode, style style) *trial {

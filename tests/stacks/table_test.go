@@ -146,9 +146,19 @@ func sendTwice(t *testing.T, s *service, st stack, c client, m mode, style style
 	}
 
 	running, resume := make(chan struct{}), make(chan struct{})
-	trial.pause = func(context.Context) {
+	trial.pause = func(ctx context.Context) {
 		close(running)
 		<-resume
+
+		// The outcome depends on the handler's context, which ends a moment after the connection's.
+		// With replay it is detached, and does not end.
+		if m == cooldown && !s.framework.ignoresDisconnects {
+			select {
+			case <-ctx.Done():
+			case <-time.After(longTimeout / 2): // before the waits for this handler time out
+				trial.missedDisconnect.Store(true)
+			}
+		}
 	}
 	resumeOnce := sync.OnceFunc(func() { close(resume) })
 	defer resumeOnce()
@@ -211,6 +221,10 @@ func sendTwiceWithTimeout(t *testing.T, s *service, st stack, m mode, style styl
 
 func checkRetry(t *testing.T, trial *trial, outcome outcome, got, want response) {
 	t.Helper()
+
+	if trial.missedDisconnect.Load() {
+		t.Error("the handler's context did not end after its client had left")
+	}
 
 	wantRuns := int32(1)
 	if outcome == failure {
