@@ -120,9 +120,20 @@ func (d *demonstration) stayUp(ctx context.Context) error {
 
 // audit returns an error if the shop's orders differ from the provider's ledger.
 func audit(ctx context.Context, s *shop, provider *standin.Provider) error {
-	rows, err := s.db.QueryContext(ctx, `SELECT id, cents, state, (SELECT count(*) FROM tickets WHERE order_id = orders.id) FROM orders ORDER BY id`)
+	orders, err := s.listOrders(ctx)
 	if err != nil {
 		return err
+	}
+	if err := standin.Audit(orders, provider.Ledger()); err != nil {
+		return fmt.Errorf("the orders differ from the provider's ledger:\n%w", err)
+	}
+	return nil
+}
+
+func (s *shop) listOrders(ctx context.Context) ([]standin.Order, error) {
+	rows, err := s.db.QueryContext(ctx, `SELECT id, cents, state, (SELECT count(*) FROM tickets WHERE order_id = orders.id) FROM orders ORDER BY id`)
+	if err != nil {
+		return nil, err
 	}
 	defer rows.Close()
 
@@ -130,16 +141,9 @@ func audit(ctx context.Context, s *shop, provider *standin.Provider) error {
 	for rows.Next() {
 		var order standin.Order
 		if err := rows.Scan(&order.ID, &order.Cents, &order.State, &order.Tickets); err != nil {
-			return err
+			return nil, err
 		}
 		orders = append(orders, order)
 	}
-	if err := rows.Err(); err != nil {
-		return err
-	}
-
-	if err := standin.Audit(orders, provider.Ledger()); err != nil {
-		return fmt.Errorf("the orders differ from the provider's ledger:\n%w", err)
-	}
-	return nil
+	return orders, rows.Err()
 }

@@ -29,8 +29,9 @@ var payHandler = func(s *shop) gin.HandlerFunc { return s.payOrder }
 // fixture is a shop with two engines on a real Redis. Its jobs run, and its webhooks arrive, only
 // when the test says so. It captures the process's log, so its test must not be parallel.
 type fixture struct {
-	*testing.T
+	testing.TB
 	*sandbox
+	ctx     context.Context
 	shop    *shop
 	redis   *redistest.Server
 	log     *logtest.Buffer
@@ -41,33 +42,44 @@ type fixture struct {
 	requests  int
 }
 
-// newFixture uses SQLite if postgresURL is empty.
-func newFixture(t *testing.T, postgresURL string, newHandler func(*shop) gin.HandlerFunc) *fixture {
-	f := &fixture{T: t, redis: redistest.Start(t), log: logtest.Capture(t)}
+// withFixture runs test, and repeats it on a new fixture if it has failed for lack of CPU. It uses
+// SQLite if postgresURL is empty.
+func withFixture(t *testing.T, postgresURL string, newHandler func(*shop) gin.HandlerFunc, test func(*fixture)) {
+	// Defers close the fixture, because a cleanup would run only after the last repetition.
+	redistest.RetryIfStarved(t, func(t testing.TB) {
+		f := &fixture{TB: t, redis: redistest.Start(t), log: logtest.Capture(t)}
 
-	var err error
-	f.sandbox, err = openSandbox(t.Context(), f.redis.Addr(), postgresURL)
-	f.must(err)
-	t.Cleanup(func() { f.must(f.close()) })
-
-	f.shop, err = openShop(t.Context(), f.config)
-	f.must(err)
-	t.Cleanup(func() { f.shop.db.Close() })
-	f.must(f.shop.createTables(t.Context()))
-
-	pay := newHandler(f.shop)
-	for i := range f.engines {
-		locks, closeLocks, err := f.shop.openLocks(t.Context(), f.config)
+		var err error
+		f.sandbox, err = openSandbox(t.Context(), f.redis.Addr(), postgresURL)
 		f.must(err)
-		server := httptest.NewServer(f.shop.newRouter(locks, pay))
-		t.Cleanup(func() {
-			server.Close()
-			f.must(closeLocks())
-		})
-		f.engines[i], f.urls[i] = locks, server.URL
-	}
-	return f
+		defer func() { f.must(f.close()) }()
+
+		f.shop, err = openShop(t.Context(), f.config)
+		f.must(err)
+		defer f.shop.db.Close()
+		f.must(f.shop.createTables(t.Context()))
+
+		pay := newHandler(f.shop)
+		for i := range f.engines {
+			locks, closeLocks, err := f.shop.openLocks(t.Context(), f.config)
+			f.must(err)
+			server := httptest.NewServer(f.shop.newRouter(locks, pay))
+			defer func() {
+				server.Close()
+				f.must(closeLocks())
+			}()
+			f.engines[i], f.urls[i] = locks, server.URL
+		}
+
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		f.ctx = ctx
+		test(f)
+	})
 }
+
+// Context returns a context that ends just before the fixture is closed.
+func (f *fixture) Context() context.Context { return f.ctx }
 
 func sharedPostgresURL(t *testing.T) string {
 	t.Helper()

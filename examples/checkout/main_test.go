@@ -73,7 +73,9 @@ func TestRun_WrongRedisAddress(t *testing.T) {
 	}
 }
 
-func TestRun_Serve(t *testing.T) {
+func TestRun_Serve(t *testing.T) { redistest.RetryIfStarved(t, testServe) }
+
+func testServe(t testing.TB) {
 	addr := redistest.Start(t).Addr()
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -98,7 +100,11 @@ func TestRun_Serve(t *testing.T) {
 }
 
 func TestServe_RunsTheJobs(t *testing.T) {
-	f := newFixture(t, sharedPostgresURL(t), payHandler)
+	withFixture(t, sharedPostgresURL(t), payHandler, testServeRunsTheJobs)
+}
+
+func testServeRunsTheJobs(f *fixture) {
+	defer f.auditSettledOrders()
 	f.newOrder()
 	f.want("the payment", payClick(f.newOrder(), standin.CardLostReply), http.StatusInternalServerError)
 	f.age(orderLifetime + time.Minute)
@@ -106,12 +112,12 @@ func TestServe_RunsTheJobs(t *testing.T) {
 
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	f.must(err)
-	ctx, stop := context.WithCancel(t.Context())
+	ctx, stop := context.WithCancel(f.Context())
 	defer stop()
 	ended := make(chan error, 1)
 	go func() { ended <- f.shop.serve(ctx, listener, f.engines[0]) }()
 
-	testwait.Until(t, "one order has expired, the other is paid, and the old record is deleted", func() bool {
+	testwait.Until(f, "one order has expired, the other is paid, and the old record is deleted", func() bool {
 		got, err := queryAll[string](ctx, f.shop.db, `SELECT state FROM orders UNION ALL SELECT 'record' FROM latchkit WHERE id = 'old' ORDER BY 1`)
 		f.must(err)
 		return slices.Equal(got, []string{"canceled", "paid"})

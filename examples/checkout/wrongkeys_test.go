@@ -26,14 +26,16 @@ func TestAudit_FailsWithOtherKeys(t *testing.T) {
 		"KeyForEachClick": {func(c *gin.Context) string { return c.GetHeader("Idempotency-Key") }, "order 2 is paid (charges: 2, tickets: 1)"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := newFixture(t, sharedPostgresURL(t), func(s *shop) gin.HandlerFunc {
+			newHandler := func(s *shop) gin.HandlerFunc {
 				return func(c *gin.Context) { s.payWithoutAttempt(c, tt.keyOf(c)) }
-			})
-
-			d := demonstration{out: io.Discard, shop: f.shop, provider: f.provider, url: f.urls[0]}
-			if err := d.run(t.Context()); err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("the demonstration returned %v, want an error with %q", err, tt.want)
 			}
+
+			withFixture(t, sharedPostgresURL(t), newHandler, func(f *fixture) {
+				d := demonstration{out: io.Discard, shop: f.shop, provider: f.provider, url: f.urls[0]}
+				if err := d.run(f.Context()); err == nil || !strings.Contains(err.Error(), tt.want) {
+					f.Errorf("the demonstration returned %v, want an error with %q", err, tt.want)
+				}
+			})
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http/httptest"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/latchkit/latchkit/core"
@@ -30,8 +31,9 @@ func TestRun_EmbeddedRedis(t *testing.T) {
 // The second run must not be rejected by the first one's cooldowns.
 func TestRun_RealRedis(t *testing.T) {
 	addr := redistest.Start(t).Addr()
-	checkOutput(t, addr, "")
-	checkOutput(t, addr, "")
+	for range 2 {
+		redistest.RetryIfStarved(t, func(t testing.TB) { checkOutput(t, addr, "") })
+	}
 }
 
 func checkOutput(t testing.TB, redisAddr, dsn string) {
@@ -51,6 +53,10 @@ func checkOutput(t testing.TB, redisAddr, dsn string) {
 }
 
 func TestService_ClientDisconnectsDuringThePayment(t *testing.T) {
+	redistest.RetryIfStarved(t, testClientDisconnects)
+}
+
+func testClientDisconnects(t testing.TB) {
 	locks, err := core.New(core.Redis(redistest.Start(t).Client()))
 	if err != nil {
 		t.Fatal(err)
@@ -81,23 +87,28 @@ func TestService_ClientDisconnectsDuringThePayment(t *testing.T) {
 		t.Errorf("the retry got %+v, want 409 as completed", retry)
 	}
 	if n := charges.Load(); n != 1 {
-		t.Errorf("the provider charged %d times, want once", n)
+		redistest.Strict(t).Errorf("the provider charged %d times, want once", n)
 	}
 }
 
 // A payment that is running at shutdown gets its response, and its cooldown is stored.
-func TestRun_GracefulShutdown(t *testing.T) {
+func TestRun_GracefulShutdown(t *testing.T) { redistest.RetryIfStarved(t, testGracefulShutdown) }
+
+func testGracefulShutdown(t testing.TB) {
 	rdb := redistest.Start(t).Client()
 	*serve = "127.0.0.1:0"
 	defer func() { *serve = "" }()
 	ctx, end := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	defer running.Wait() // or the service could reset the default engine during a repetition
 	defer end()
 	printed, out := io.Pipe()
+	defer printed.Close()
 	ended := make(chan error, 1)
-	go func() {
+	running.Go(func() {
 		ended <- runOnRedis(ctx, out, rdb.Options().Addr)
 		out.Close()
-	}()
+	})
 	var addr string
 	if _, err := fmt.Fscanf(printed, "Listening on %s", &addr); err != nil {
 		t.Fatal(err)

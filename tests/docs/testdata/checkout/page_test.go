@@ -18,21 +18,25 @@ func init() {
 }
 
 func TestFence_RefusesInOutage(t *testing.T) {
-	f := newFixture(t, sharedPostgresURL(t), payHandler)
+	withFixture(t, sharedPostgresURL(t), payHandler, testFenceRefusesInOutage)
+}
+
+func testFenceRefusesInOutage(f *fixture) {
+	defer f.auditSettledOrders()
 	f.stopRedis()
 
 	order := f.newOrder()
 	first := payClick(order, standin.CardGood)
 	for i, c := range []click{first, payClick(order, standin.CardGood), cancelClick(order)} {
-		if got, err := c.send(t.Context(), f.urls[i%2]); got.status != http.StatusServiceUnavailable {
-			t.Errorf("%s got %d %s, %v; want 503", c.path, got.status, got.body, err)
+		if got, err := c.send(f.Context(), f.urls[i%2]); got.status != http.StatusServiceUnavailable {
+			f.Errorf("%s got %d %s, %v; want 503", c.path, got.status, got.body, err)
 		}
 	}
 	f.wantState(order, "unpaid")
 
 	f.redis.Restart()
 	f.race()
-	testwait.Until(t, "both breakers are closed", func() bool { return f.hasBreakers("closed") })
+	testwait.Until(f, "both breakers are closed", func() bool { return f.hasBreakers("closed") })
 	f.want("a retry after the outage", first, http.StatusCreated)
-	f.must(audit(t.Context(), f.shop, f.provider))
+	f.must(audit(f.Context(), f.shop, f.provider))
 }
