@@ -11,7 +11,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-latest
-    timeout-minutes: 45
+    timeout-minutes: 90 # the first run has no cache
     strategy:
       matrix:
         go: ["1.25", "1.26", "1.27"]
@@ -33,4 +33,5 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version: "1.26"
+          check-latest: true
       - run: printf './%s...\n' '' echo5lock/ contrib/*/ | xargs go run golang.org/x/vuln/cmd/govulncheck@v1.11.0
