@@ -49,7 +49,7 @@ func openShop(ctx context.Context, cfg config) (*shop, error) {
 	db.SetMaxOpenConns(maxConnections)
 	db.SetMaxIdleConns(maxConnections)
 
-	s := &shop{db, dialect, providerClient{url: cfg.ProviderURL, webhookSecret: cfg.WebhookSecret}}
+	s := &shop{db, dialect, providerClient{url: cfg.ProviderURL, webhookSecret: cfg.WebhookSecret, timeout: chargeTimeout}}
 	if err := db.PingContext(ctx); err != nil {
 		return nil, errors.Join(fmt.Errorf("connect to the database: %w", err), db.Close())
 	}

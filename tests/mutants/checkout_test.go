@@ -1,5 +1,8 @@
 package mutants
 
+// chargedTwice matches what the audit of the provider's ledger reports for a double charge.
+const chargedTwice = "charges: 2, tickets: 1"
+
 // checkoutMutants are in an example, because users copy it to charge cards.
 var checkoutMutants = []mutant{
 	{
@@ -41,6 +44,36 @@ var checkoutMutants = []mutant{
 		"a payment overwrites a cancellation",
 		[]edit{{"examples/checkout/attempts.go", "+s.forUpdate(), order)", ", order)"}},
 		test{pkg: "examples/checkout", name: "TestCheckout_Postgres/WriterWithoutLock"},
+	},
+	{
+		"a timeout frees an order that is charged",
+		[]edit{{"examples/checkout/provider.go", ", isStoredRefusal(err):", ", isStoredRefusal(err), errors.Is(err, context.DeadlineExceeded):"}},
+		test{pkg: "examples/checkout", name: "TestCheckout_Postgres/ChargeTimeout", report: chargedTwice},
+	},
+	{
+		"a failed fetch frees an order that is charged",
+		[]edit{{"examples/checkout/provider.go", "return false, err\n\t}\n\n\tisAbandoned", "return false, nil\n\t}\n\n\tisAbandoned"}},
+		test{pkg: "examples/checkout", name: "TestCheckout_Postgres/FailedFetchOrCancellation", report: chargedTwice},
+	},
+	{
+		"a replayed 400 of a cancellation frees an order",
+		[]edit{{"examples/checkout/provider.go", "if hasCode(err, \"payment_ended\") {", "if isStoredRefusal(err) { return false, nil } else if hasCode(err, \"payment_ended\") {"}},
+		test{pkg: "examples/checkout", name: "TestCheckout_Postgres/FailedFetchOrCancellation", report: "can still succeed"},
+	},
+	{
+		"a 400 that is not stored frees an order that is charged",
+		[]edit{{"examples/checkout/provider.go", " && refusal.isReplayed", ""}},
+		test{pkg: "examples/checkout", name: "TestCheckout_Postgres/FailedRepeat", report: chargedTwice},
+	},
+	{
+		"a repeat with other parameters frees an order that is charged",
+		[]edit{{"examples/checkout/provider.go", " && refusal.Code != \"other_parameters\"", ""}},
+		test{pkg: "examples/checkout", name: "TestCheckout_Postgres/OtherParameters", report: "charges: 1, tickets: 0"},
+	},
+	{
+		"a spent card token blocks its order",
+		[]edit{{"examples/checkout/provider.go", ", isStoredRefusal(err):", ":"}},
+		test{pkg: "examples/checkout", name: "TestCheckout_Postgres/SpentToken"},
 	},
 	{
 		"anyone can sign a webhook if the secret is not set",

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"net/http"
 	"testing"
 
@@ -12,7 +13,11 @@ import (
 
 func init() {
 	payHandler = func(s *shop) gin.HandlerFunc {
-		db, charge = s.db, s.provider.charge
+		db = s.db
+		// A method value would copy the client, whose address and timeout some scenarios change.
+		charge = func(ctx context.Context, key, card string, cents int64) (bool, error) {
+			return s.provider.charge(ctx, key, card, cents)
+		}
 		return payOrder
 	}
 }
