@@ -56,6 +56,25 @@ func TestLocker_ShortenedIntervalIsLogged(t *testing.T) {
 	})
 }
 
+func TestLocker_UsualShorteningsAreLogged(t *testing.T) {
+	for name, every := range map[string]time.Duration{"daily to hourly": time.Hour, "daily to twice a day": 12 * time.Hour} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				logged, f := logtest.Capture(t), fleet{t: t, backend: core.Local()}
+				f.stop(f.deploy(1, 24*time.Hour))
+				f.stop(f.deploy(2, every))
+
+				if n := len(f.runs()); n != 1 {
+					t.Errorf("got %d runs, want only the daily one", n)
+				}
+				if n := strings.Count(logged.String(), "its key is kept for longer than the interval"); n != 1 {
+					t.Errorf("got %d warnings for the skipped run, want 1:\n%s", n, logged)
+				}
+			})
+		})
+	}
+}
+
 // Three machines that are out of phase replace an earlier one, and each also gets a RunNow.
 func TestLocker_OrdinarySkipsAreNotLogged(t *testing.T) {
 	for _, c := range []struct {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -76,6 +77,27 @@ func TestService_FailedBookingRunsAgain(t *testing.T) {
 			t.Errorf("delivery %d got %q, want %q", i+1, got, want)
 		}
 	}
+}
+
+// The provider sends an event again only if it got no 2xx.
+func TestService_FailedReadRunsAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db := &store{}
+		handler := service(locktest.New(t), db)
+		timesOutInRead := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			ctx, cancel := context.WithTimeout(r.Context(), time.Millisecond) // less than one statement
+			defer cancel()
+			handler.ServeHTTP(w, r.WithContext(ctx))
+		})
+
+		responses := []string{serveEvent(timesOutInRead, "evt_1"), serveEvent(handler, "evt_1")}
+		if want := []string{"503 send it again", "200 booked"}; !slices.Equal(responses, want) {
+			t.Errorf("the deliveries got %q, want %q", responses, want)
+		}
+		if bookings, balance := db.totals(); bookings != 1 || balance != 10 {
+			t.Errorf("got %d bookings and a balance of %d, want 1 and 10", bookings, balance)
+		}
+	})
 }
 
 // serveEvent passes a signed event for the payment pay_1 to handler, and describes the response.

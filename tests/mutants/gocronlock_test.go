@@ -7,6 +7,11 @@ var gocronlockMutants = []mutant{
 		test{pkg: "contrib/gocronlock", name: "TestLocker_ShortenedIntervalIsLogged"},
 	},
 	{
+		"a change from daily to hourly is not logged",
+		[]edit{{"contrib/gocronlock/locker.go", "refusal.RetryAfter > l.interval", "refusal.RetryAfter > 100*l.interval"}},
+		test{pkg: "contrib/gocronlock", name: "TestLocker_UsualShorteningsAreLogged/daily_to_hourly"},
+	},
+	{
 		"an unchanged interval is logged as shortened",
 		[]edit{{"contrib/gocronlock/locker.go", " && refusal.RetryAfter > l.interval", ""}},
 		test{pkg: "contrib/gocronlock", name: "TestLocker_OrdinarySkipsAreNotLogged/unchanged_interval"},

@@ -31,6 +31,7 @@ var areas = []struct {
 	{"sqllock", sqllockMutants},
 	{"gocronlock", gocronlockMutants},
 	{"checkout", checkoutMutants},
+	{"webhook", webhookMutants},
 	{"simulation", simulationMutants},
 }
 
