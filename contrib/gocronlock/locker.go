@@ -40,8 +40,9 @@ var _ gocron.Locker = (*Locker)(nil)
 // does not report the failure. With an irregular schedule, two runs can start as little as four
 // tenths of the interval apart.
 //
-// Release the job's key with [core.Locks.ForceRelease] or lockctl force before RunNow and after
-// shortening the interval, because runs are skipped for as long as the last one keeps the key.
+// A run keeps its key for nine tenths of the interval, so RunNow is usually skipped, and otherwise
+// can replace the next run. After shortening the interval, release the key with
+// [core.Locks.ForceRelease] or lockctl force while the job is not running.
 //
 // The options are those of [core.Locks.Acquire]. NewLocker panics if locks is nil or every is not
 // between 1 s and 31 days.
