@@ -79,6 +79,7 @@ test: ## Run the library's tests with the race detector; installs Redis, Postgre
 # transport never accept that. So they run alone, or whatever runs beside them has a lower priority.
 # tests/outage counts the requests that wait too long, so it comes next in order and in priority.
 # pglock's overload test needs more than one core to keep its leases, so it runs last and alone.
+# -timeout: at that low priority, the fallback's tests can take over 10 minutes on a busy machine.
 OVERLOAD_TEST := TestOverload_CostsOnlyRequests
 .PHONY: test-transport test-recovery test-others
 test-transport:
@@ -86,7 +87,7 @@ test-transport:
 test-recovery: test-transport
 	nice -n 5 go test -vet=off -count=1 ./tests/outage
 test-others:
-	nice go test -p 6 -vet=off -count=1 -skip '^$(OVERLOAD_TEST)$$' $$(echo "$(LIBRARY_PACKAGES)" | grep -v -e '/redisconn$$' -e '/tests/outage$$')
+	nice go test -p 6 -vet=off -count=1 -timeout 30m -skip '^$(OVERLOAD_TEST)$$' $$(echo "$(LIBRARY_PACKAGES)" | grep -v -e '/redisconn$$' -e '/tests/outage$$')
 
 .PHONY: test-mariadb
 test-mariadb: export LATCHKIT_DATABASES := mariadb

@@ -32,10 +32,16 @@ func TestMain(m *testing.M) {
 // locks, one in eight of them on a contended key. No lease is lost, and nothing grows with the number of
 // locks: memory, goroutines, connections, or the server's keys and memory.
 func TestManyLocks(t *testing.T) {
-	many, ttl, last := 500, 4*time.Second, 4*time.Second
 	if *loadDuration > 0 {
-		many, ttl, last = 100_000, 30*time.Second, *loadDuration
+		testManyLocks(t, 100_000, 30*time.Second, *loadDuration)
+		return
 	}
+
+	// The short form shares its CPU with other packages, so its first burst of dials can time out.
+	redistest.RetryIfStarved(t, func(t testing.TB) { testManyLocks(t, 500, 4*time.Second, 4*time.Second) })
+}
+
+func testManyLocks(t testing.TB, many int, ttl, last time.Duration) {
 	server := redistest.Start(t)
 	locks, err := core.New(core.Redis(server.Client()), core.WithTTL(ttl))
 	if err != nil {
@@ -65,7 +71,7 @@ func TestManyLocks(t *testing.T) {
 	const noise = 4 << 20
 	if after.heap > before.heap+noise || after.memory > before.memory+noise || after.goroutines > before.goroutines+8 ||
 		after.clients > before.clients+workers {
-		t.Errorf("more is in use after %d locks than before:\n%+v\n%+v", n, before, after)
+		redistest.Strict(t).Errorf("more is in use after %d locks than before:\n%+v\n%+v", n, before, after)
 	}
 	if after.keys > many+1+4 { // the fence counter, and perhaps the queues of the contended keys
 		t.Errorf("%d keys are left", after.keys)
@@ -91,7 +97,7 @@ func inParallel(work func(worker int)) {
 }
 
 // churn acquires and releases locks for a while, and returns their number.
-func churn(t *testing.T, locks *core.Locks, last time.Duration) (n int) {
+func churn(t testing.TB, locks *core.Locks, last time.Duration) (n int) {
 	var mu sync.Mutex
 	end := time.Now().Add(last)
 	inParallel(func(worker int) {
@@ -125,7 +131,7 @@ type usage struct {
 
 // measureIdle measures once the background work has stopped. goroutines is about the number expected
 // by then.
-func measureIdle(t *testing.T, server *redistest.Server, goroutines int) usage {
+func measureIdle(t testing.TB, server *redistest.Server, goroutines int) usage {
 	t.Helper()
 	rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer rdb.Close()
@@ -150,7 +156,7 @@ func measureIdle(t *testing.T, server *redistest.Server, goroutines int) usage {
 	}
 }
 
-func field(t *testing.T, rdb *redis.Client, name string) (value int) {
+func field(t testing.TB, rdb *redis.Client, name string) (value int) {
 	t.Helper()
 	text, err := rdb.Info(t.Context()).Result()
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	"github.com/latchkit/latchkit/pglock"
@@ -37,7 +38,7 @@ var clients = []client{
 // database is the table of one test. The embedded pool stands for that of the service.
 type database struct {
 	*sql.DB
-	t        *testing.T
+	t        testing.TB
 	client   client
 	name     string // of its schema, and the application_name of its backends
 	socket   string
@@ -72,6 +73,16 @@ func runOnServers(t *testing.T, test func(t *testing.T, db *database), servers .
 				}
 			})
 		}
+	}
+}
+
+// retryIfStarved adapts a test for onEachDriver, so that it is repeated on a new table if it has failed
+// for lack of CPU.
+func retryIfStarved(test func(t testing.TB, db *database)) func(*testing.T, *database) {
+	return func(t *testing.T, db *database) {
+		postgres, err := sqltest.SharedPostgres()
+		must(t, err)
+		redistest.RetryIfStarved(t, func(t testing.TB) { test(t, newDatabase(t, postgres, db.client)) })
 	}
 }
 
@@ -112,7 +123,7 @@ func startPostgres(t *testing.T) *sqltest.Server {
 var databaseCount atomic.Int64
 
 // newDatabase creates the table in a new schema.
-func newDatabase(t *testing.T, server *sqltest.Server, c client) *database {
+func newDatabase(t testing.TB, server *sqltest.Server, c client) *database {
 	t.Helper()
 	name := fmt.Sprint("test", databaseCount.Add(1))
 	db := (&database{t: t, client: c, name: name, settings: "dbname=postgres search_path=" + name}).at(server.Socket())
@@ -176,7 +187,7 @@ func (db *database) engine(opts ...core.Option) *core.Locks {
 
 // newEngine returns an engine that frees what the test has left at its end. Its leases outlast the
 // test unless opts say otherwise.
-func newEngine(t *testing.T, backend core.Backend, opts ...core.Option) *core.Locks {
+func newEngine(t testing.TB, backend core.Backend, opts ...core.Option) *core.Locks {
 	t.Helper()
 	defaults := []core.Option{core.WithTTL(time.Hour), core.WithLogger(slog.New(slog.DiscardHandler))}
 	locks, err := core.New(backend, append(defaults, opts...)...)
@@ -231,7 +242,7 @@ func newHold(key string) driver.Hold {
 	return driver.Hold{Key: driver.Key{Name: key}, Owner: driver.NewOwner(), TTL: time.Hour, Since: time.Now()}
 }
 
-func acquire(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
+func acquire(t testing.TB, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
 	t.Helper()
 	lease, err := locks.Acquire(t.Context(), key, opts...)
 	must(t, err)

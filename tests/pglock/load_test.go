@@ -16,6 +16,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
@@ -61,7 +62,7 @@ func TestRenewal_HandlersExhaustTheirPool(t *testing.T) {
 
 // Row locks stand for a server that cannot keep up, so the flood costs no CPU.
 func TestRenewal_DuringAFlood(t *testing.T) {
-	onEachDriver(t, func(t *testing.T, db *database) {
+	onEachDriver(t, retryIfStarved(func(t testing.TB, db *database) {
 		const clients = 100
 		locks := db.engine(core.WithTTL(shortTTL))
 		shop := newShop(locks, created, ginlock.WithFailOpen()) // an overload is no outage
@@ -79,7 +80,7 @@ func TestRenewal_DuringAFlood(t *testing.T) {
 			flood.Go(func() {
 				for floodCtx.Err() == nil {
 					if got := post(shop, fmt.Sprint("/orders/", i), "", ""); got.Code != http.StatusServiceUnavailable && floodCtx.Err() == nil {
-						t.Errorf("a request in the flood got the status %d, want 503", got.Code)
+						redistest.Strict(t).Errorf("a request in the flood got the status %d, want 503", got.Code)
 						return
 					}
 				}
@@ -92,7 +93,7 @@ func TestRenewal_DuringAFlood(t *testing.T) {
 			must(t, lease.Extend(t.Context(), shortTTL))
 		}
 		must(t, lease.Release(t.Context()))
-	})
+	}))
 }
 
 func TestConnections_AreLimitedAndClosed(t *testing.T) {

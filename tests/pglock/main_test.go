@@ -35,7 +35,7 @@ func skipIfShort(t *testing.T) {
 	}
 }
 
-func must(t *testing.T, err error) {
+func must(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func async[T any](fn func() (T, error)) (wait func() (T, error)) {
 }
 
 // inParallel calls fn for 0 to n-1 at once, and fails the test if any call returns an error.
-func inParallel(t *testing.T, n int, fn func(i int) error) {
+func inParallel(t testing.TB, n int, fn func(i int) error) {
 	t.Helper()
 	errs := make([]error, n)
 	var calls sync.WaitGroup

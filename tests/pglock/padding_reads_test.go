@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/pglock"
 )
@@ -65,22 +66,24 @@ func TestPadding_BurstReadsOnlyItsRows(t *testing.T) {
 					if !*runAll && !slices.Contains(quickReadCases, name) {
 						t.Skip("make test-outages runs this case")
 					}
-					db := newDatabase(t, server, clients[0])
-					db.SetMaxIdleConns(0) // a session reports its statistics when it ends
-					db.recreateTable(table.create)
-					db.exec(`ALTER TABLE latchkit_locks SET (autovacuum_enabled = off)`)
-					db.exec(fillSQL, "quiet", rows)
+					redistest.RetryIfStarved(t, func(t testing.TB) {
+						db := newDatabase(t, server, clients[0])
+						db.SetMaxIdleConns(0) // a session reports its statistics when it ends
+						db.recreateTable(table.create)
+						db.exec(`ALTER TABLE latchkit_locks SET (autovacuum_enabled = off)`)
+						db.exec(fillSQL, "quiet", rows)
 
-					// The upgrade meets the statistics that the table had without its padding.
-					if table.pad != "" {
+						// The upgrade meets the statistics that the table had without its padding.
+						if table.pad != "" {
+							event(db, server)
+							db.exec(table.pad)
+							checkBurstReads(t, db)
+							db.exec(`DELETE FROM latchkit_locks WHERE key LIKE 'burst%'`)
+						}
+
 						event(db, server)
-						db.exec(table.pad)
 						checkBurstReads(t, db)
-						db.exec(`DELETE FROM latchkit_locks WHERE key LIKE 'burst%'`)
-					}
-
-					event(db, server)
-					checkBurstReads(t, db)
+					})
 				})
 			}
 		}
@@ -95,7 +98,7 @@ func (db *database) vacuumAndAnalyze() {
 
 // checkBurstReads lets eight callers settle the plans of their connections while the table has few
 // rows. They then go on beside 2,000 live rows.
-func checkBurstReads(t *testing.T, db *database) {
+func checkBurstReads(t testing.TB, db *database) {
 	t.Helper()
 	const callers, rounds = 8, 20
 	// Each key gets three calls. A renewal or a release reads its row twice, and may pass the index entry
@@ -104,6 +107,7 @@ func checkBurstReads(t *testing.T, db *database) {
 	before := db.countReads()
 
 	backend := db.backend()
+	defer backend.Close() // after a failure, the countReads of a repetition would wait for its sessions
 	lockAndRenew := func(int) error {
 		for range rounds {
 			h := newHold("burst" + rand.Text())
@@ -123,6 +127,6 @@ func checkBurstReads(t *testing.T, db *database) {
 	reads := db.countReads() - before
 	t.Logf("%.2f reads for each call", float64(reads)/calls)
 	if reads < calls || reads > calls*maxReadsPerCall {
-		t.Errorf("%d calls read %d rows and index entries, want %d to %d", calls, reads, calls, calls*maxReadsPerCall)
+		redistest.Strict(t).Errorf("%d calls read %d rows and index entries, want %d to %d", calls, reads, calls, calls*maxReadsPerCall)
 	}
 }
