@@ -15,6 +15,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/checkout/standin"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
@@ -46,7 +47,9 @@ func (f *fixture) race() {
 	case [3]int{409, 409, 200}:
 		f.wantState(order, "canceled")
 	default:
-		f.Fatalf("two clicks and a cancellation of order %d got %v, want one success and 409 twice", order, statuses)
+		// The clients have retried whatever a delay can cause, so this is never repeated.
+		redistest.Strict(f.TB).Errorf("two clicks and a cancellation of order %d got %v, want one success and 409 twice", order, statuses)
+		f.FailNow()
 	}
 }
 
