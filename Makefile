@@ -72,22 +72,26 @@ FORMAT_HELP := awk -F ':.*\#\# ' '{ printf "  %-14s %s\n", $$1, $$2 }'
 test: ## Run the library's tests with the race detector; installs Redis, PostgreSQL and a C compiler if they are missing
 	cc --version >/dev/null 2>&1 || internal/tools/install-redis.sh
 	$(MAKE) servers & go build work && wait $$!
-	$(MAKE) -k -j2 test-transport test-recovery test-others
+	$(MAKE) -k -j2 test-transport test-recovery test-short-ttls test-others
 	$(RUN_TESTS) $(OVERLOAD_TEST) -vet=off -count=1 ./tests/pglock
 
 # A process that gets no CPU for a second takes a healthy Redis for a dead one, and the tests of the
 # transport never accept that. So they run alone, or whatever runs beside them has a lower priority.
 # tests/outage counts the requests that wait too long, so it comes next in order and in priority.
+# locktest's suite on PostgreSQL follows at normal priority, because it must connect within a TTL of 600 ms.
 # pglock's overload test needs more than one core to keep its leases, so it runs last and alone.
-# -timeout: at that low priority, the fallback's tests can take over 10 minutes on a busy machine.
+# -timeout: at the lowest priority, the fallback's tests can take over 10 minutes on a busy machine.
+SHORT_TTL_TEST := TestConformance_Engine
 OVERLOAD_TEST := TestOverload_CostsOnlyRequests
-.PHONY: test-transport test-recovery test-others
+.PHONY: test-transport test-recovery test-short-ttls test-others
 test-transport:
 	go test -vet=off -count=1 ./core/internal/redisconn
 test-recovery: test-transport
 	nice -n 5 go test -vet=off -count=1 ./tests/outage
+test-short-ttls: test-recovery
+	$(RUN_TESTS) $(SHORT_TTL_TEST) -vet=off -count=1 ./tests/pglock
 test-others:
-	nice go test -p 6 -vet=off -count=1 -timeout 30m -skip '^$(OVERLOAD_TEST)$$' $$(echo "$(LIBRARY_PACKAGES)" | grep -v -e '/redisconn$$' -e '/tests/outage$$')
+	nice go test -p 6 -vet=off -count=1 -timeout 30m -skip '^($(SHORT_TTL_TEST)|$(OVERLOAD_TEST))$$' $$(echo "$(LIBRARY_PACKAGES)" | grep -v -e '/redisconn$$' -e '/tests/outage$$')
 
 .PHONY: test-mariadb
 test-mariadb: export LATCHKIT_DATABASES := mariadb
