@@ -48,10 +48,13 @@ const (
 
 	// checkoutRelease adds examples/checkout, and has the same formats too.
 	checkoutRelease = "53c691c01f8dbb69ddaf9cbbe40ac6f4dd7e7ae1"
+
+	// spentTokenRelease frees the order of a spent card token in examples/checkout, and has the same formats too.
+	spentTokenRelease = "2dd93a69adb7684a350fb5c441b998ae6a2b69a5"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
