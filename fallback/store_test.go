@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -262,6 +263,19 @@ func (s redialingStore) Acquire(ctx context.Context, h driver.Hold) (driver.Gran
 	if errors.Is(err, driver.ErrUnsent) {
 		time.Sleep(s.dialTime)
 		err = fmt.Errorf("%w: %w", err, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED})
+	}
+	return grant, err
+}
+
+// droppingStore is a store whose host drops packets while it is down. A dial then times out, and
+// nothing was sent.
+type droppingStore struct{ *store }
+
+func (s droppingStore) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	grant, err := s.store.Acquire(ctx, h)
+	if errors.Is(err, driver.ErrUnsent) {
+		time.Sleep(driver.TripLimit - 200*time.Millisecond)
+		err = fmt.Errorf("%w: %w", err, &net.OpError{Op: "dial", Err: os.ErrDeadlineExceeded})
 	}
 	return grant, err
 }

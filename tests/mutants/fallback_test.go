@@ -41,4 +41,9 @@ var fallbackMutants = []mutant{
 		[]edit{{"fallback/resync.go", "own.Replicas = 0 //", "own.Replicas, own.Fingerprint = 0, \"\" //"}},
 		test{pkg: "fallback", name: "TestComplete_ResultKeepsItsFingerprint"},
 	},
+	{
+		"a quiet service never falls back",
+		[]edit{{"fallback/options.go", "Settings{Timeout: 2 * time.Second,", "Settings{Interval: 10 * time.Second, Timeout: 2 * time.Second,"}},
+		test{pkg: "fallback", name: "TestBreaker_OpensForQuietService"},
+	},
 }

@@ -1,6 +1,6 @@
 //go:build unix
 
-// Package outage_test takes a service with a fallback through long outages of real servers.
+// Package outage_test takes a service through long outages of real servers.
 //
 //	make quick PKG=tests/outage    one case of each kind
 //	make test-outages              all cases, at the size of an hour's outage
@@ -14,6 +14,7 @@ import (
 	"log/slog"
 	"os"
 	"runtime"
+	"sync"
 	"testing"
 
 	"github.com/redis/go-redis/v9/logging"
@@ -38,6 +39,15 @@ func skipUnless(t *testing.T, isQuick bool) {
 	if !isQuick && !*runAll {
 		t.Skip("make test-outages runs this case")
 	}
+}
+
+// runSideBySide runs all subtests at once, whatever -parallel is, because they mostly wait.
+func runSideBySide(t *testing.T, tests map[string]func(*testing.T)) {
+	var running sync.WaitGroup
+	for name, test := range tests {
+		running.Go(func() { t.Run(name, test) })
+	}
+	running.Wait()
 }
 
 func must(t *testing.T, err error) {

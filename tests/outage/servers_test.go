@@ -47,11 +47,7 @@ func startPostgres(t *testing.T, driverName, settings string) deployment {
 	dsn := func(socket string) string {
 		return "user=postgres port=5432 sslmode=disable host=" + filepath.Dir(socket) + " " + settings
 	}
-	db, err := sql.Open(driverName, dsn(server.Socket()))
-	must(t, err)
-	defer db.Close()
-	_, err = db.Exec(pglock.Schema())
-	must(t, err)
+	createTable(t, driverName, dsn(server.Socket()))
 
 	dir, err := os.MkdirTemp("/tmp", "latchkit-proxy-") // the path of t.TempDir is too long for a socket
 	must(t, err)
@@ -69,6 +65,14 @@ func startPostgres(t *testing.T, driverName, settings string) deployment {
 		fail:    func() { stopProxy(); server.Kill() },
 		restore: func(roundTrip time.Duration) { must(t, server.Restart()); startProxy(roundTrip) },
 	}
+}
+
+func createTable(t *testing.T, driverName, dsn string) {
+	db, err := sql.Open(driverName, dsn)
+	must(t, err)
+	defer db.Close()
+	_, err = db.Exec(pglock.Schema())
+	must(t, err)
 }
 
 // behindProxies returns a deployment whose proxies refuse connections in an outage.

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -22,41 +21,17 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/internal/testutil/deadhost"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	"github.com/latchkit/latchkit/pglock"
 )
 
-// startDeadHost returns a port of 127.0.0.1 that drops packets, because its listener's queue is full.
-func startDeadHost(t *testing.T) (port int) {
-	t.Helper()
-	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	must(t, err)
-	syscall.CloseOnExec(socket)
-	t.Cleanup(func() { syscall.Close(socket) })
-	must(t, syscall.Bind(socket, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}))
-	must(t, syscall.Listen(socket, 1))
-	address, err := syscall.Getsockname(socket)
-	must(t, err)
-	port = address.(*syscall.SockaddrInet4).Port
-
-	for range 10 {
-		conn, err := net.DialTimeout("tcp", fmt.Sprint("127.0.0.1:", port), 500*time.Millisecond)
-		if timeout := net.Error(nil); errors.As(err, &timeout) && timeout.Timeout() {
-			return port
-		}
-		must(t, err)
-		t.Cleanup(func() { conn.Close() })
-	}
-	t.Fatal("the listener accepts connections, want it to drop them once its queue is full")
-	return 0
-}
-
 func TestSeveralHosts_FirstIsDead(t *testing.T) {
 	onEachDriver(t, func(t *testing.T, db *database) {
 		acquire(t, db.engine(), "held")
 		hosts := fmt.Sprintf(" host=127.0.0.1,%s port=%d,5432 target_session_attrs=read-write connect_timeout=3",
-			filepath.Dir(db.socket), startDeadHost(t))
+			filepath.Dir(db.socket), deadhost.Start(t))
 		locks := newEngine(t, fallback.Wrap(pglock.Backend(db.client.driver, db.dsn()+hosts)))
 
 		testwait.Until(t, "a refusal from the second host", func() bool {
@@ -75,7 +50,7 @@ func TestSeveralHosts_FirstIsDead(t *testing.T) {
 
 func TestDeadHost_IsAnOutageForAllCalls(t *testing.T) {
 	t.Parallel()
-	port := startDeadHost(t)
+	port := deadhost.Start(t)
 	for _, c := range clients {
 		for _, setting := range []string{"", "connect_timeout=1"} {
 			if c.name == "pq" && setting == "" {
@@ -104,7 +79,7 @@ func TestDeadHost_IsAnOutageForAllCalls(t *testing.T) {
 func TestDeadHost_StaysAnOutageDuringALongDial(t *testing.T) {
 	skipIfShort(t)
 	t.Parallel()
-	port := startDeadHost(t)
+	port := deadhost.Start(t)
 	for _, c := range clients {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -19,6 +19,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/internal/testutil/deadhost"
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 	"github.com/latchkit/latchkit/pglock"
@@ -182,7 +183,7 @@ func (f failover) run(t *testing.T) {
 
 	var up, down net.Addr = &net.UnixAddr{Net: "unix", Name: db.socket}, &net.UnixAddr{Net: "unix", Name: db.socket + ".gone"}
 	if f.isSilent {
-		down = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: startDeadHost(t)}
+		down = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: deadhost.Start(t)}
 	}
 	hosts := "host=127.0.0.1 port=1"
 	if f.topology != oneHost {
