@@ -230,8 +230,8 @@ test-postgres: ## Test pglock and sqllock behind PgBouncer, and on the newest Po
 
 # -p 1: the tests check how soon a service recovers, so nothing runs beside them.
 .PHONY: test-outages
-test-outages: servers ## Test long outages, every failover of pglock and every state of its table; takes about 10 minutes
-	$(RUN_TESTS) 'TestRecovery TestWithMaxMemory TestFailover TestStatements_ReadOnlyTheirRows TestPadding_BurstReadsOnlyItsRows' \
+test-outages: servers ## Test long outages, every failover of pglock and every state of its table; takes about 12 minutes
+	$(RUN_TESTS) 'TestRecovery TestWithMaxMemory TestQuietService_FallsBack TestRedLock_LogsAFailingNode TestFailover TestStatements_ReadOnlyTheirRows TestPadding_BurstReadsOnlyItsRows' \
 		-p 1 -count=1 -timeout 1h ./tests/outage ./tests/pglock -v -outages.all
 
 .PHONY: test-starved

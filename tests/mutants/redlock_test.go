@@ -36,4 +36,14 @@ var redlockMutants = []mutant{
 		[]edit{{"core/internal/redlock/broadcast.go", "nodes > len(r.nodes)-r.quorum", "nodes >= len(r.nodes)-r.quorum"}},
 		test{pkg: "core/internal/redlock", name: "TestMajority_DecidesEachCall"},
 	},
+	{
+		"a failing node is never logged",
+		[]edit{{"core/internal/redlock/restart.go", "\t\tr.logFailingNodes(replies)\n", ""}},
+		test{pkg: "core/internal/redlock", name: "TestFailingNode_IsLogged"},
+	},
+	{
+		"a slow node is logged as a failing node",
+		[]edit{{"core/internal/redlock/failing.go", "n.repliedToProbe.Swap(false)", "replies[i].err == nil"}},
+		test{pkg: "core/internal/redlock", name: "TestFailingNode_HealthyWorkIsSilent/a_slow_node"},
+	},
 }
