@@ -12,7 +12,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Forever, passed to [WithWait], waits until the context ends.
+// Forever, passed to [WithWait], waits until the context ends. Passed to [WithMaxHold], it ends nothing.
 const Forever = time.Duration(math.MaxInt64)
 
 // The bounds and the default of a lease's TTL.
@@ -112,6 +112,10 @@ func WithoutRenewal() Option { return func(s *settings) { s.renew = false } }
 // WithMaxHold cancels the lease's context with [ErrMaxHold] after d, which must be at least 1 ms,
 // and stops renewal. The key stays locked until Release or the end of the TTL. On a reentrant lease
 // it cancels only that lease's context, and the outer lease is still renewed.
+//
+// Without this option, a lock that a middleware or a unary interceptor has held for five minutes is
+// reported as stuck at its next renewal, and stays held. For a request that is meant to take longer,
+// such as a WebSocket or a long upload, pass [Forever] to each of its locks.
 func WithMaxHold(d time.Duration) Option {
 	return func(s *settings) {
 		require(s, d >= time.Millisecond, "WithMaxHold", d, "at least 1ms")

@@ -87,8 +87,12 @@ func startSuiteShop(t *testing.T, s adaptertest.Service, key grpclock.KeyFunc) *
 	if o.PerRoute {
 		opts = append(opts, grpclock.WithPerMethod())
 	}
+	start := startServer
+	if s.InBubble {
+		start = startServerInBubble
+	}
 	var runs atomic.Int32
-	return startServer(t, handlers{
+	return start(t, handlers{
 		reply: func() string { return fmt.Sprintf("run %d", runs.Add(1)) },
 		unary: func(ctx context.Context, _ *dynamicpb.Message) error { return handle(ctx) },
 		stream: func(ss grpc.ServerStream) error {

@@ -31,6 +31,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
 
@@ -168,15 +169,28 @@ func startServer(t testing.TB, h handlers, server []grpc.ServerOption, client ..
 // startServices serves what register registers, and gRPC's own services.
 func startServices(t testing.TB, server []grpc.ServerOption, register func(grpc.ServiceRegistrar), client ...grpc.DialOption) *shop {
 	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return serveOn(t, listener, server, register, client...)
+}
+
+// startServerInBubble is startServer for a test on a fake clock.
+func startServerInBubble(t testing.TB, h handlers, server []grpc.ServerOption, client ...grpc.DialOption) *shop {
+	t.Helper()
+	pipes := adaptertest.NewPipeListener()
+	dial := grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) { return pipes.DialContext(ctx, "tcp", addr) })
+	return serveOn(t, pipes, server, func(r grpc.ServiceRegistrar) { r.RegisterService(shopService(h), nil) }, append(client, dial)...)
+}
+
+func serveOn(t testing.TB, listener net.Listener, server []grpc.ServerOption, register func(grpc.ServiceRegistrar), client ...grpc.DialOption) *shop {
+	t.Helper()
 	srv := grpc.NewServer(server...)
 	register(srv)
 	healthpb.RegisterHealthServer(srv, health.NewServer())
 	reflection.Register(srv)
 	channelz.RegisterChannelzServiceToServer(srv)
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
 	served := make(chan struct{})
 	go func() {
 		defer close(served)

@@ -12,6 +12,8 @@ func TestLock(t *testing.T) { adaptertest.LockCases.RunRPC(t, suiteAdapters) }
 
 func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunRPC(t, suiteAdapters) }
 
+func TestStuck(t *testing.T) { adaptertest.StuckCases.RunRPC(t, suiteAdapters) }
+
 func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunRPC(t, suiteAdapters) }
 
 func TestKeys_Optional(t *testing.T) { forEachContract(t, adaptertest.Contract.RunOptional) }

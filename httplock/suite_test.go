@@ -14,6 +14,8 @@ func TestChain(t *testing.T) { adaptertest.RunChain(t, "net/http", mountChain) }
 
 func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunHTTP(t, adapter) }
 
+func TestStuck(t *testing.T) { adaptertest.StuckCases.RunHTTP(t, adapter) }
+
 func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter) }
 
 func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter) }

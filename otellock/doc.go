@@ -71,6 +71,7 @@
 //	latchkit.contentions               acquires that found the lock held
 //	latchkit.lost                      locks lost before their release, by latchkit.reason
 //	latchkit.renewal.failures          failed renewals, by error.type
+//	latchkit.renewal.stuck             renewals of locks that a request has held for five minutes
 //	latchkit.held                      locks held now
 //	latchkit.waiting                   acquires waiting now
 //	latchkit.fallback.grants           locks granted without the backend, by latchkit.reason
@@ -78,7 +79,7 @@
 //	latchkit.breaker.transitions       changes of that state, by latchkit.from and latchkit.to
 //	latchkit.clock.offset          s   how far a RedLock node's clock is ahead of this process's
 //
-// The first ten have the attributes latchkit.backend, latchkit.kind and latchkit.name. Fallback
+// The first eleven have the attributes latchkit.backend, latchkit.kind and latchkit.name. Fallback
 // grants have the backend, and the last three the backend and latchkit.node. No metric has the key,
 // so the number of keys does not affect the number of series. Counters start at 0.
 //

@@ -77,7 +77,11 @@ func startSuiteShop(t *testing.T, service adaptertest.Service, key connectlock.K
 		}),
 		connect.WithInterceptors(serverTimeout(service.Deadline), connectlock.NewInterceptor(key, opts...)))
 
-	s := startShop(t)
+	start := startShop
+	if service.InBubble {
+		start = startShopInBubble
+	}
+	s := start(t)
 	var runs atomic.Int32
 	for _, op := range []string{"pay", "cancel"} {
 		handle := func(ctx context.Context) (*response, error) {

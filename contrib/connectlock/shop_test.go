@@ -15,6 +15,7 @@ import (
 
 	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
 )
 
@@ -65,6 +66,18 @@ func startShop(t testing.TB) *shop {
 		server.Close()
 	})
 	return &shop{mux, server.URL, &http.Client{Transport: transport}}
+}
+
+// startShopInBubble is startShop for a test on a fake clock.
+func startShopInBubble(t testing.TB) *shop {
+	var h2c http.Protocols
+	h2c.SetUnencryptedHTTP2(true)
+
+	mux, pipes := http.NewServeMux(), adaptertest.NewPipeListener()
+	server := &http.Server{Handler: mux, Protocols: &h2c}
+	go func() { _ = server.Serve(pipes) }()
+	t.Cleanup(func() { _ = server.Close() })
+	return &shop{mux, "http://shop", &http.Client{Transport: &http.Transport{Protocols: &h2c, DialContext: pipes.DialContext}}}
 }
 
 func (s *shop) client(method string, opts ...connect.ClientOption) *connect.Client[message, message] {

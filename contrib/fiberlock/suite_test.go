@@ -16,6 +16,8 @@ func TestChain(t *testing.T) { adaptertest.RunChain(t, "fiber", mountChain) }
 
 func TestLeaseLost(t *testing.T) { adaptertest.LeaseLostCases.RunHTTP(t, adapter(fiber.Config{})) }
 
+func TestStuck(t *testing.T) { adaptertest.StuckCases.RunHTTP(t, adapter(fiber.Config{})) }
+
 func TestRejection(t *testing.T) { adaptertest.RejectionCases.RunHTTP(t, adapter(fiber.Config{})) }
 
 func TestKeys(t *testing.T) { adaptertest.KeyCases.RunHTTP(t, adapter(fiber.Config{})) }

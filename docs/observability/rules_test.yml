@@ -13,6 +13,7 @@ tests:
       - {series: 'latchkit_renewal_slack_ratio_bucket{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",le="0.5"}', values: '0x60'}
       - {series: 'latchkit_renewal_slack_ratio_count{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order"}', values: '0+10x60'}
       - {series: 'latchkit_renewal_failures_total{job="shop",instance="a",latchkit_backend="redis",error_type="unavailable"}', values: '0x60'}
+      - {series: 'latchkit_renewal_stuck_total{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order"}', values: '0x60'}
       - {series: 'latchkit_lost_total{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order",latchkit_reason="expired"}', values: '0x60'}
       - {series: 'latchkit_fallback_grants_total{job="shop",instance="a",latchkit_backend="redis",latchkit_reason="open"}', values: '0x60'}
       - {series: 'latchkit_breaker_state{job="shop",instance="a",latchkit_backend="redis",latchkit_state="closed"}', values: '1x60'}
@@ -237,3 +238,25 @@ tests:
             exp_annotations:
               summary: 'The clock of n:1 is off by 250ms from that of a'
               runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#a-clock-is-off
+
+  - name: a handler hangs for 20 minutes
+    interval: 1m
+    input_series:
+      - {series: 'latchkit_renewal_stuck_total{job="shop",instance="a",latchkit_backend="redis",latchkit_name="order"}', values: '0x5 6+6x14 90x20'}
+      - {series: 'latchkit_renewal_stuck_total{job="shop",instance="a",latchkit_backend="redis",latchkit_name="jobs"}', values: '0x40'}
+    alert_rule_test:
+      - {alertname: LatchkitLockStuck, eval_time: 5m, exp_alerts: []}
+      - alertname: LatchkitLockStuck
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: shop, instance: a, latchkit_backend: redis, latchkit_name: order}
+            exp_annotations:
+              summary: 'A request of a has held a lock of order for over five minutes'
+              runbook_url: https://github.com/latchkit/latchkit/blob/main/docs/operations.md#a-lock-is-stuck
+      - {alertname: LatchkitLockStuck, eval_time: 26m, exp_alerts: []}
+    promql_expr_test:
+      - expr: 'count_over_time(ALERTS{alertname="LatchkitLockStuck",alertstate="firing"}[14m30s])'
+        eval_time: 20m
+        exp_samples:
+          - labels: '{alertname="LatchkitLockStuck",alertstate="firing",severity="warning",job="shop",instance="a",latchkit_backend="redis",latchkit_name="order"}'
+            value: 15

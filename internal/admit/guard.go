@@ -40,6 +40,8 @@ type Guard struct {
 	RefuseDegraded bool
 	// ForHandlers is set if the errors given to Refuse are a handler's own, and may be nil.
 	ForHandlers bool
+	// ForStreams is set for RPC streams. They may last for hours, so their locks are never stuck.
+	ForStreams bool
 
 	failedOpen *logThrottle // nil without EnableFailOpen
 	keyErrors  logThrottle  // of the user's own key functions

@@ -2,6 +2,16 @@ package mutants
 
 var admissionMutants = []mutant{
 	{
+		"a stuck lock is never reported",
+		[]edit{{"internal/admit/admission.go", "\t\tkeptkey.MarkRequest(a.ctx)\n", ""}},
+		test{pkg: "httplock", name: "TestStuck/HTTP1.1/a_handler_hangs"},
+	},
+	{
+		"a stream is reported as a stuck lock",
+		[]edit{{"internal/admit/rpc/server.go", "\ts.streamGuard.ForStreams = true\n", ""}},
+		test{pkg: "grpclock", name: "TestStuck/stream_by_its_metadata/a_handler_hangs"},
+	},
+	{
 		"a retry runs again before the period of WithReplay has ended",
 		[]edit{{"internal/admit/admission.go", "a.releaseLeases(response, a.guard.Replay)",
 			"a.releaseLeases(response, min(a.guard.Replay, time.Hour))"}},

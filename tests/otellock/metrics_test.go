@@ -23,8 +23,8 @@ import (
 )
 
 var counts = []string{
-	"latchkit.contentions", "latchkit.lost", "latchkit.renewal.failures", "latchkit.held", "latchkit.waiting",
-	"latchkit.fallback.grants", "latchkit.breaker.transitions",
+	"latchkit.contentions", "latchkit.lost", "latchkit.renewal.failures", "latchkit.renewal.stuck", "latchkit.held",
+	"latchkit.waiting", "latchkit.fallback.grants", "latchkit.breaker.transitions",
 }
 
 // globals are the global providers, which can be installed once in a process.
@@ -368,7 +368,7 @@ func TestMetrics_UnitsAndDescriptions(t *testing.T) {
 			t.Errorf("%s: boundaries %v are not of its own", m.Name, b)
 		}
 	}
-	if len(units) != 14 {
+	if len(units) != 15 {
 		t.Errorf("%d metrics: %v", len(units), units)
 	}
 	for _, name := range []string{"latchkit.acquire.duration", "latchkit.hold.duration", "latchkit.renewal.slack", "latchkit.clock.offset"} {

@@ -30,6 +30,7 @@ func (f *Framework) NewServer(function string, key KeyFunc, settings Settings) *
 	nameLocks(&s.guard, s.key)
 
 	s.streamGuard = s.guard
+	s.streamGuard.ForStreams = true
 	if s.Replays() {
 		g, keep := &s.streamGuard, s.guard.Replay
 		g.Replay, g.Cooldown, g.SubmissionKeep, g.Detached = 0, keep, keep, true

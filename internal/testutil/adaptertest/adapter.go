@@ -50,6 +50,8 @@ type Service struct {
 	Handle func(ctx context.Context, op string) error
 	// Deadline is a server-side timeout outside the adapter. 0 means none.
 	Deadline time.Duration
+	// InBubble is set if Serve is called in a synctest bubble. It must then use a [PipeListener].
+	InBubble bool
 }
 
 // Options are those that every adapter has.

@@ -6,6 +6,7 @@
 //	TestLock         lock.go
 //	TestChain        chain.go
 //	TestLeaseLost    leaselost.go
+//	TestStuck        stuck.go
 //	TestRejection    rejection.go
 //	TestKeys         keys.go, paths.go, reading.go, optional.go
 //	TestBody         body.go, slowclient.go

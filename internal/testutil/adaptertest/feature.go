@@ -17,6 +17,8 @@ type Feature struct {
 	redis  []redisCase
 	// needsReplay excludes an Adapter that streams.
 	needsReplay bool
+	// onFakeClock excludes Redis, because a socket stops that clock.
+	onFakeClock bool
 }
 
 // A commonCase needs only a call and a response, so it applies to HTTP and RPC.
@@ -50,7 +52,7 @@ func (f Feature) RunRPC(t *testing.T, adapters map[string]Adapter) {
 func (f Feature) RunHTTP(t *testing.T, h HTTP) {
 	discardLogs(t)
 	f.runInMemory(t, h)
-	if !h.NoRedis {
+	if !h.NoRedis && !f.onFakeClock {
 		f.runOnRedis(t, h)
 	}
 }

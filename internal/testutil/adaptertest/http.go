@@ -164,7 +164,11 @@ func (h HTTP) adapter(proto string) Adapter {
 				},
 			})
 		}
-		service := start(t, proto, withDeadline(s.Deadline, h.mount(t, routes...)))
+		serve := start
+		if s.InBubble {
+			serve = startInBubble
+		}
+		service := serve(t, proto, withDeadline(s.Deadline, h.mount(t, routes...)))
 		return func(ctx context.Context, op, id string) Result {
 			return service.do(ctx, http.MethodPost, "/orders/"+id+"/"+op, nil, nil).result()
 		}
@@ -231,6 +235,12 @@ func start(t *testing.T, proto string, handler http.Handler) *service {
 	client.Timeout = 2 * waitTimeout
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &service{url: server.URL, client: client}
+}
+
+// startInBubble is start for a test on a fake clock. Its client has no timeout.
+func startInBubble(t *testing.T, proto string, handler http.Handler) *service {
+	server := &http.Server{Handler: handler, Protocols: onlyProtocol(proto == "HTTP/2.0")}
+	return &service{url: "http://shop", client: clientInBubble(t, server)}
 }
 
 func onlyProtocol(http2 bool) *http.Protocols {

@@ -2,13 +2,10 @@ package adaptertest
 
 import (
 	"bytes"
-	"context"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -287,10 +284,9 @@ func serveInMemory(t *testing.T, h HTTP, server *http.Server, http2 bool, handle
 
 // clientInBubble runs server in the test's synctest bubble, and returns a client for its Protocols.
 func clientInBubble(t *testing.T, server *http.Server) *http.Client {
-	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	listener := NewPipeListener()
 	go func() { _ = server.Serve(listener) }()
-	transport := &http.Transport{Protocols: server.Protocols, ExpectContinueTimeout: time.Hour,
-		DialContext: func(context.Context, string, string) (net.Conn, error) { return listener.dial() }}
+	transport := &http.Transport{Protocols: server.Protocols, ExpectContinueTimeout: time.Hour, DialContext: listener.DialContext}
 	t.Cleanup(func() {
 		transport.CloseIdleConnections()
 		_ = server.Close()
@@ -313,36 +309,3 @@ func outerBodyReader(next http.Handler) http.Handler {
 		next.ServeHTTP(w, r)
 	})
 }
-
-// pipeListener is a listener whose connections are pipes.
-type pipeListener struct {
-	conns  chan net.Conn
-	closed chan struct{}
-	once   sync.Once
-}
-
-func (p *pipeListener) dial() (net.Conn, error) {
-	ours, theirs := net.Pipe()
-	select {
-	case p.conns <- theirs:
-		return ours, nil
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (p *pipeListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-p.conns:
-		return c, nil
-	case <-p.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-func (p *pipeListener) Close() error {
-	p.once.Do(func() { close(p.closed) })
-	return nil
-}
-
-func (*pipeListener) Addr() net.Addr { return &net.TCPAddr{} }

@@ -217,14 +217,14 @@ func (a Idempotency[K, O, M]) testSlowUpload(t *testing.T) {
 // dialInBubble runs server in the test's synctest bubble, and returns a connection to it.
 func dialInBubble(t *testing.T, server *http.Server) net.Conn {
 	t.Helper()
-	listener := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
+	listener := NewPipeListener()
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(func() {
 		_ = server.Close()
 		time.Sleep(time.Second) // the server takes half of one to end a connection
 	})
 
-	conn, err := listener.dial()
+	conn, err := listener.DialContext(t.Context(), "tcp", "shop")
 	if err != nil {
 		t.Fatal(err)
 	}

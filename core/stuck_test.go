@@ -1,0 +1,129 @@
+package core_test
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/core/driver"
+	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/internal/keptkey"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
+)
+
+// The shared suite of the adapters has the other cases, in its stuck.go.
+
+// acquireForRequest takes key as a middleware does.
+func acquireForRequest(t *testing.T, locks *core.Locks, key string) *core.Lease {
+	t.Helper()
+	lease := acquire(t, locks, key)
+	keptkey.MarkRequest(lease.Context())
+	return lease
+}
+
+// wantStuckLines lets d pass, and checks the number of lines about stuck locks.
+func wantStuckLines(t *testing.T, log *logtest.Buffer, d time.Duration, want int) {
+	t.Helper()
+	time.Sleep(d)
+	synctest.Wait()
+	if got := strings.Count(log.String(), "a lock may be stuck"); got != want {
+		t.Errorf("the log has %d lines about stuck locks, want %d:\n%s", got, want, log)
+	}
+}
+
+func TestStuck_LogsEachLockOnceAndOneAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const requests = 5
+		log, locks := logtest.Capture(t), newLocks(t, core.Local())
+		for i := range requests {
+			defer release(t, acquireForRequest(t, locks, fmt.Sprint("order:", i)))
+		}
+
+		wantStuckLines(t, log, 5*time.Minute+15*time.Second, 1)
+		wantStuckLines(t, log, 40*time.Second, 1)
+		wantStuckLines(t, log, 30*time.Second, 2)
+		wantStuckLines(t, log, time.Hour, requests)
+
+		for i := range requests {
+			if key := fmt.Sprintf("key=order:%d held=", i); strings.Count(log.String(), key) != 1 {
+				t.Errorf("the log is as follows, want one line with %q:\n%s", key, log)
+			}
+		}
+		if text := log.String(); !strings.Contains(text, "level=WARN") || !strings.Contains(text, "next=") || strings.Contains(text, "request=") {
+			t.Errorf("the log is as follows, want warnings with next, and no trace ID without a tracer:\n%s", text)
+		}
+	})
+}
+
+// A hand-off keeps the hold, but the mark belongs to the lease.
+func TestStuck_AfterHandOff(t *testing.T) {
+	for name, want := range map[string]int{"to a request": 1, "to a job": 0} {
+		runInBubble(t, name, func(t *testing.T) {
+			log, locks := logtest.Capture(t), newLocks(t, core.Local())
+			next := handOff(t, locks, acquireForRequest(t, locks, "k"))
+			defer release(t, next)
+			if name == "to a request" {
+				keptkey.MarkRequest(next.Context())
+			}
+			wantStuckLines(t, log, 10*time.Minute, want)
+		})
+	}
+}
+
+func TestStuck_HandlerHangsInReentrantCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, locks := logtest.Capture(t), newLocks(t, core.Local())
+		outer := acquireForRequest(t, locks, "k")
+		defer release(t, outer)
+		inner, err := locks.Acquire(outer.Context(), "k")
+		must(t, err)
+		defer release(t, inner)
+
+		wantStuckLines(t, log, 10*time.Minute, 1)
+	})
+}
+
+// The job's lock is meant to be long, also after a request under it has re-entered the key and has been
+// left as its only holder.
+func TestStuck_RequestInsideAJob(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, locks := logtest.Capture(t), newLocks(t, core.Local())
+		job := acquire(t, locks, "k")
+		wantStuckLines(t, log, 10*time.Minute, 0)
+
+		request, err := locks.Acquire(job.Context(), "k")
+		must(t, err)
+		defer release(t, request)
+		keptkey.MarkRequest(request.Context())
+		release(t, job)
+		wantStuckLines(t, log, time.Minute, 0)
+	})
+}
+
+func TestStuck_DuringAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := logtest.Capture(t)
+		var isDown atomic.Bool
+		locks := newLocks(t, fallback.Wrap(hookedBackend{core.Local(), func(string, driver.Hold) error {
+			if isDown.Load() {
+				return errRefused
+			}
+			return nil
+		}}))
+		lease := acquireForRequest(t, locks, "k")
+
+		isDown.Store(true)
+		wantStuckLines(t, log, 6*time.Minute, 1)
+		if !lease.Degraded() {
+			t.Error("the lease is not degraded, want the fallback to renew it")
+		}
+
+		isDown.Store(false)
+		wantStuckLines(t, log, time.Minute, 1)
+		release(t, lease)
+	})
+}
