@@ -55,6 +55,9 @@ func (s *Server) SetClock(spec string) {
 	if err := s.writeClock(spec); err != nil {
 		s.t.Fatalf("redistest: %v", err)
 	}
+
+	// Valkey 9.1 reads the clock at most once a millisecond.
+	time.Sleep(2 * time.Millisecond)
 }
 
 func (s *Server) clockFile() string { return filepath.Join(s.base, "clock") }
