@@ -106,8 +106,21 @@ var (
 	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar user httplock.KeyFunc\nvar admin, auth middleware\ntype middleware = func(http.Handler) http.Handler\n"},
 }
 
+// readmePrelude declares what the block with three frameworks uses, besides gin's r.
+const readmePrelude = `
+var (
+	e               *echo.Echo
+	ginAuth, ginPay gin.HandlerFunc
+	echoAuth        echo.MiddlewareFunc
+	echoPay         echo.HandlerFunc
+	grpcAuth        grpc.UnaryServerInterceptor
+)
+`
+
 // pagePreludes declare what the fragments of a page use from its other blocks, or from another page.
 var pagePreludes = map[string]string{
+	"README.md":               readmePrelude,
+	"README.zh-CN.md":         readmePrelude,
 	"docs/echo.md":            "\nvar recovery, requestID, gzip, bodyLimit, contextTimeout, transaction echo.MiddlewareFunc\n",
 	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\nvar confirm http.Handler\n",
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",

@@ -66,6 +66,12 @@ func startPodsOnRedis(t *testing.T) {
 func redisForOwnEngine(t *testing.T) redis.UniversalClient {
 	t.Helper()
 	rdb := redistest.Start(t).Client()
+	closeDefaultEngine(t)
+	return rdb
+}
+
+// closeDefaultEngine closes the engine of core.SetDefault when the test ends.
+func closeDefaultEngine(t *testing.T) {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
@@ -74,7 +80,6 @@ func redisForOwnEngine(t *testing.T) redis.UniversalClient {
 		}
 		core.SetDefault(nil)
 	})
-	return rdb
 }
 
 // webClient sends requests to a service through a socket.
