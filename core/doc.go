@@ -75,9 +75,8 @@
 // # Errors
 //
 // Test errors with [errors.Is]. [ErrNotAcquired] means that the key is busy, and [ErrUnavailable]
-// that the backend failed; one is never reported as the other. [ErrLost] means that a lease ended
-// before its release, and [ErrInvalidOption] that a value is out of range. The [table of errors]
-// says what to do about each.
+// that the backend failed. [ErrLost] means that a lease ended before its release, and
+// [ErrInvalidOption] that a value is out of range. The [table of errors] says what to do about each.
 //
 // For a busy key, [errors.As] finds a [*NotAcquiredError] with these fields:
 //

@@ -5,6 +5,8 @@ import "strings"
 // JoinKey builds an unambiguous key from parts, so that ("a:b", "c") and ("a", "b:c") are different
 // keys. It joins the parts with ":" and escapes backslashes and colons inside a part with a
 // backslash. Without parts it returns "".
+//
+// The middlewares also escape braces, so an id that has them gives another key there.
 func JoinKey(parts ...string) string {
 	escaped := make([]string, len(parts))
 	for i, part := range parts {

@@ -126,6 +126,8 @@ func WithFilter(f Filter) Option {
 // 55 bytes. An acquire that finds the lock held links to that span, also across processes, which
 // leads from a slow request to the one that blocked it. lockctl and the debug page then show the
 // traces of holders and waiters.
+//
+// Sampled requests get no hand-off within the process, so a hot key serves fewer of them.
 func WithHolderLink() Option { return func(c *config) { c.holderLink = true } }
 
 // namesOf returns the values of latchkit.name for a lock with this key and this [core.WithName].

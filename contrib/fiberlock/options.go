@@ -63,8 +63,8 @@ func WithMaxReplay(n int) Option {
 }
 
 // WithDetached lets the handler continue after an outer middleware has cancelled c.Context();
-// fasthttp itself never does. The handler's context then ends only when the lock is lost, at
-// [core.Locks.Close] or at a deadline. Use it on the outermost lock.
+// fasthttp itself never does. The handler's context then ends only when the lock is lost, after
+// [core.WithMaxHold], at [core.Locks.Close] or at a deadline. Use it on the outermost lock.
 func WithDetached() Option { return func(m *middleware) { m.Detached = true } }
 
 // WithSuccess replaces the rule for what counts as a success in [WithCooldown] and [WithReplay]. fn
