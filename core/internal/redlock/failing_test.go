@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -199,14 +200,16 @@ func TestFailingNode_OnRedis(t *testing.T) {
 			r.guard.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			t.Cleanup(func() { _ = r.Close() })
 
-			want := failingMessage + `" node=` + servers[2].Addr()
-			testwait.Until(t, "a line about the node", func() bool {
+			// On a busy machine a probe may time out instead, so every probe gets a line.
+			want := regexp.MustCompile(regexp.QuoteMeta(failingMessage+`" node=`+servers[2].Addr()) + ` .*` + cause)
+			testwait.Until(t, "a line that matches "+want.String(), func() bool {
 				<-r.startProbe(0).done
-				r.nodes[2].streak.since = time.Now().Add(-minFailingTime)
-				return strings.Contains(log.String(), want)
+				streak := &r.nodes[2].streak
+				streak.since, streak.logged = time.Now().Add(-minFailingTime), time.Time{}
+				return want.MatchString(log.String())
 			})
-			if text := log.String(); !strings.Contains(text, cause) || strings.Contains(text, "secret") {
-				t.Errorf("the log is %q, want %q and no password", text, cause)
+			if text := log.String(); strings.Contains(text, "secret") {
+				t.Errorf("the log is %q, want no password", text)
 			}
 		})
 	}
