@@ -6,7 +6,8 @@ import "strings"
 // keys. It joins the parts with ":" and escapes backslashes and colons inside a part with a
 // backslash. Without parts it returns "".
 //
-// The middlewares also escape braces, so an id that has them gives another key there.
+// The middlewares also escape braces, so an id that has them gives another key there, and the
+// two locks do not exclude each other.
 func JoinKey(parts ...string) string {
 	escaped := make([]string, len(parts))
 	for i, part := range parts {

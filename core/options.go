@@ -12,7 +12,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// Forever, passed to [WithWait], waits until the context ends. Passed to [WithMaxHold], it ends nothing.
+// Forever, passed to [WithWait], waits until the context ends. Passed to [WithMaxHold], it sets no limit.
 const Forever = time.Duration(math.MaxInt64)
 
 // The bounds and the default of a lease's TTL.
