@@ -59,6 +59,24 @@ func TestStuck_LogsEachLockOnceAndOneAMinute(t *testing.T) {
 	})
 }
 
+// The idempotency key is taken first, and so is renewed first.
+func TestStuck_LogsTheResourceBeforeItsSubmission(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, locks := logtest.Capture(t), newLocks(t, core.Local())
+		submission := acquireForRequest(t, locks, "submission")
+		defer release(t, submission)
+		keptkey.Mark(submission.Context())
+		time.Sleep(time.Second)
+		defer release(t, acquireForRequest(t, locks, "order:42"))
+
+		wantStuckLines(t, log, 5*time.Minute+15*time.Second, 1)
+		if text := log.String(); !strings.Contains(text, "key=order:42") {
+			t.Errorf("the first line is %q, want it to name the order", text)
+		}
+		wantStuckLines(t, log, 2*time.Minute, 2)
+	})
+}
+
 // A hand-off keeps the hold, but the mark belongs to the lease.
 func TestStuck_AfterHandOff(t *testing.T) {
 	for name, want := range map[string]int{"to a request": 1, "to a job": 0} {

@@ -87,17 +87,10 @@ func (w *stuckWatch) wantHeld(key string) {
 
 // The handler ignores its context, and its client leaves. Only the lock of a stream is not reported.
 func handlerHangs(t *testing.T, a Adapter) {
-	for name, c := range map[string]struct {
-		options  Options
-		loggedBy time.Duration
-	}{
-		"a lock":     {Options{}, 5*time.Minute + 15*time.Second},
-		"replay":     {Options{Replay: keep}, 5*time.Minute + 15*time.Second},
-		"a cooldown": {Options{Cooldown: keep}, 6*time.Minute + 30*time.Second}, // its other key may come first
-	} {
+	for name, options := range map[string]Options{"a lock": {}, "replay": {Replay: keep}, "a cooldown": {Cooldown: keep}} {
 		runInBubble(t, name, func(t *testing.T) {
 			hang := newGate()
-			w := watchForStuck(t, a, c.options, func(context.Context, *core.Locks) { <-hang })
+			w := watchForStuck(t, a, options, func(context.Context, *core.Locks) { <-hang })
 			began := time.Now()
 			ctx, leave := context.WithCancel(t.Context())
 			time.AfterFunc(time.Second, leave)
@@ -106,7 +99,7 @@ func handlerHangs(t *testing.T, a Adapter) {
 			time.Sleep(time.Until(began.Add(5*time.Minute - time.Second)))
 			w.wantSilence("within five minutes")
 
-			for _, after := range []time.Duration{c.loggedBy, 15 * time.Minute} {
+			for _, after := range []time.Duration{5*time.Minute + 30*time.Second, 15 * time.Minute} {
 				time.Sleep(time.Until(began.Add(after)))
 				if a.Streams {
 					w.wantSilence("a stream")
