@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.0.0-20261231032445-2105daf83f2e
+	github.com/latchkit/latchkit v0.0.0-20261231195914-35bfa47721e0
 )
 
 require (
