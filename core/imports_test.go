@@ -29,6 +29,9 @@ func TestImportsPointDown(t *testing.T) {
 	allowed["internal/redisstore"] = []string{module + "core/driver", module + "core/internal/redisconn", "github.com/redis/go-redis/v9"}
 	allowed["internal/redisconn"] = []string{module + "core/driver", module + "internal/errcause", module + "internal/usercode", "github.com/redis/go-redis/v9"}
 
+	// RedLock writes to the user's logger, whose panic must not end the process.
+	allowed["internal/redlock"] = append(allowed["internal/redlock"], module+"internal/usercode")
+
 	for dir, paths := range allowed {
 		pkg, err := build.ImportDir(dir, 0)
 		if err != nil {
