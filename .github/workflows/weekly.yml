@@ -51,11 +51,11 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
-          go-version: "1.26"
+          go-version: stable # the standard library is scanned too
           check-latest: true
       - run: go install golang.org/x/vuln/cmd/govulncheck@v1.11.0
-      - name: Scan the versions of the workspace
-        run: printf './%s...\n' '' echo5lock/ contrib/*/ | xargs govulncheck
+      - name: Scan the newest versions
+        run: make vuln
       # These are minimums, which a service raises; see SECURITY.md. So findings, which give exit
       # status 3, are only reported. A scan that could not run still fails.
       - name: Scan the versions that the published modules require
