@@ -51,10 +51,13 @@ const (
 
 	// spentTokenRelease frees the order of a spent card token in examples/checkout, and has the same formats too.
 	spentTokenRelease = "2dd93a69adb7684a350fb5c441b998ae6a2b69a5"
+
+	// stuckLocksRelease reports stuck locks and failing RedLock nodes, and has the same formats too.
+	stuckLocksRelease = "8f4437674154b17ec8bc08be53b549d87af691ba"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
