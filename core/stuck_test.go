@@ -1,6 +1,7 @@
 package core_test
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -13,14 +14,15 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 	"github.com/latchkit/latchkit/internal/keptkey"
 	"github.com/latchkit/latchkit/internal/testutil/logtest"
+	"github.com/latchkit/latchkit/internal/testutil/tracetest"
 )
 
 // The shared suite of the adapters has the other cases, in its stuck.go.
 
 // acquireForRequest takes key as a middleware does.
-func acquireForRequest(t *testing.T, locks *core.Locks, key string) *core.Lease {
+func acquireForRequest(t *testing.T, locks *core.Locks, key string, opts ...core.Option) *core.Lease {
 	t.Helper()
-	lease := acquire(t, locks, key)
+	lease := acquire(t, locks, key, opts...)
 	keptkey.MarkRequest(lease.Context())
 	return lease
 }
@@ -56,6 +58,15 @@ func TestStuck_LogsEachLockOnceAndOneAMinute(t *testing.T) {
 		if text := log.String(); !strings.Contains(text, "level=WARN") || !strings.Contains(text, "next=") || strings.Contains(text, "request=") {
 			t.Errorf("the log is as follows, want warnings with next, and no trace ID without a tracer:\n%s", text)
 		}
+	})
+}
+
+// Only the permits of a semaphore are exempt.
+func TestStuck_SharedLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, locks := logtest.Capture(t), newLocks(t, core.Local())
+		defer release(t, acquireForRequest(t, locks, "k", core.WithShared()))
+		wantStuckLines(t, log, 6*time.Minute, 1)
 	})
 }
 
@@ -143,5 +154,47 @@ func TestStuck_DuringAnOutage(t *testing.T) {
 		isDown.Store(false)
 		wantStuckLines(t, log, time.Minute, 1)
 		release(t, lease)
+	})
+}
+
+// renewalRecorder is a Tracer that passes on the renewals that have failed.
+type renewalRecorder struct {
+	core.Tracer
+	failed chan core.Renewal
+}
+
+func (r renewalRecorder) Renewed(e core.Renewal) {
+	if e.Err != nil {
+		r.failed <- e
+	}
+}
+
+// The release finds the loss. The renewal is traced after that, when its hold has no lease left.
+func TestStuck_LostAndReleasedDuringARenewal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := logtest.Capture(t)
+		var isSlow atomic.Bool
+		store, renewing, reply := core.Local(), make(chan struct{}), make(chan struct{})
+		tracer := renewalRecorder{tracetest.Request, make(chan core.Renewal, 1)}
+		locks := newLocks(t, hookedBackend{store, func(call string, _ driver.Hold) error {
+			if call == "extend" && isSlow.Load() {
+				close(renewing)
+				<-reply
+			}
+			return nil
+		}}, core.WithTracer(tracer))
+		job := acquire(t, locks, "k")
+		time.Sleep(6 * time.Minute)
+
+		isSlow.Store(true)
+		<-renewing
+		must(t, newLocks(t, store).ForceRelease(t.Context(), "k"))
+		wantErr(t, job.Release(t.Context()), core.ErrLost)
+		close(reply)
+
+		if renewal := <-tracer.failed; renewal.Stuck || !errors.Is(renewal.Err, core.ErrLost) {
+			t.Errorf("the renewal is %+v, want one that failed with ErrLost and is not stuck", renewal)
+		}
+		wantStuckLines(t, log, time.Minute, 0)
 	})
 }

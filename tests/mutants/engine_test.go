@@ -303,4 +303,16 @@ var engineMutants = []mutant{
 			"h.traceRenewalLocked(sent, oldDeadline, err)\nlocks.unlockAndNotify()\nlocks.mu.Lock()\nh.renewing = false\n"}},
 		test{pkg: "core", name: "TestTracer_Blocks/Renewed"},
 	},
+
+	// The report of a stuck lock.
+	{
+		"the process panics if a long job releases a lost lock during a renewal",
+		[]edit{{"core/stuck.go", "!h.activeLocked() || ", ""}},
+		test{pkg: "core", name: "TestStuck_LostAndReleasedDuringARenewal"},
+	},
+	{
+		"a hung request with a shared lock is never reported",
+		[]edit{{"core/stuck.go", "h.Kind == Limited", "h.Kind != Exclusive"}},
+		test{pkg: "core", name: "TestStuck_SharedLock"},
+	},
 }

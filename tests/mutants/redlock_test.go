@@ -46,4 +46,9 @@ var redlockMutants = []mutant{
 		[]edit{{"core/internal/redlock/failing.go", "n.repliedToProbe.Swap(false)", "replies[i].err == nil"}},
 		test{pkg: "core/internal/redlock", name: "TestFailingNode_HealthyWorkIsSilent/a_slow_node"},
 	},
+	{
+		"two failing nodes of five are not logged",
+		[]edit{{"core/internal/redlock/failing.go", "r.preventsMajority(len(failed))", "len(failed) > 1"}},
+		test{pkg: "core/internal/redlock", name: "TestFailingNode_TwoOfFiveAreLogged"},
+	},
 }

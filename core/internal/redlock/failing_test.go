@@ -48,17 +48,22 @@ func (n *faultyNode) Recall(ctx context.Context) (Memory, error) {
 	return n.node.Recall(ctx)
 }
 
-// watchedRedLock is a RedLock of three nodes on a fake clock, with its log.
+// watchedRedLock is a RedLock on a fake clock, with its log.
 type watchedRedLock struct {
 	*RedLock
 	t      *testing.T
-	faulty [3]*faultyNode
+	faulty []*faultyNode
 	log    *logtest.Buffer
 }
 
+// watchLog runs test on three nodes.
 func watchLog(t *testing.T, test func(w *watchedRedLock), opts ...Option) {
+	watchLogOf(t, 3, test, opts...)
+}
+
+func watchLogOf(t *testing.T, size int, test func(w *watchedRedLock), opts ...Option) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &watchedRedLock{t: t, log: logtest.Capture(t)}
+		w := &watchedRedLock{t: t, faulty: make([]*faultyNode, size), log: logtest.Capture(t)}
 		var nodes []Node
 		for i := range w.faulty {
 			w.faulty[i] = &faultyNode{node: newNode(i)}
@@ -109,6 +114,19 @@ func TestFailingNode_IsLogged(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestFailingNode_TwoOfFiveAreLogged(t *testing.T) {
+	watchLogOf(t, 5, func(w *watchedRedLock) {
+		w.faulty[1].fault.Store(probeRefused)
+		w.faulty[3].fault.Store(probeHangs)
+		w.use(2*time.Minute, time.Second)
+
+		w.wantLines("after two minutes", 2)
+		if text := w.log.String(); !strings.Contains(text, "node=node1 ") || !strings.Contains(text, "node=node3 ") {
+			w.t.Errorf("the log is %q, want node1 and node3", text)
+		}
+	})
 }
 
 func TestFailingNode_IsLoggedHourlyUntilItReplies(t *testing.T) {
