@@ -27,7 +27,7 @@
 // # Statuses
 //
 // A call for a busy key gets ABORTED, and UNAVAILABLE if the backend is down. The [RPC guide] lists
-// all statuses.
+// all statuses. A handler that takes a lock itself gets them from [ErrorOf].
 //
 // Every rejection has an ErrorInfo with [ErrorDomain] and a reason. After [ReasonBusy] the handler
 // has not run. After [ReasonLeaseLost] it has, perhaps in part. That status replaces the handler's

@@ -1,6 +1,8 @@
 package grpclock
 
 import (
+	"context"
+
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
@@ -21,6 +23,32 @@ const (
 	ReasonMisuse      = rpc.ReasonMisuse      // INTERNAL: a configuration error, which the server logs
 	ReasonLeaseLost   = rpc.ReasonLeaseLost   // ABORTED: the lease ended while the handler ran
 )
+
+// ErrorOf returns the status that an interceptor would give for an error of latchkit, also a wrapped
+// or joined one. It is for handlers that take a lock themselves. ctx is the context of the call that
+// failed: for work under a lease, pass the lease's context, which shows whether the lease was lost.
+//
+// The status names no key or host, and errors.Is still finds its cause. An outer [WithReplay] never
+// stores it, and it has no pushback trailer. Outages, configuration errors and dropped results are
+// logged at a limited rate.
+//
+// A lease that has ended comes before any other cause, and is [ReasonLeaseLost]. So is core.ErrClosed.
+// core.Do and core.Once report a lost lease even after their function has succeeded. Retry ABORTED
+// only if the work is safe to repeat. Under WithReplay, call [MarkDone] after the commit.
+// core.ErrResultDropped is [ReasonCompleted].
+//
+// ErrorOf returns nil for nil, and does not change an error that is itself a status. Other errors,
+// including a context's or your database's, are unchanged, and may name keys or hosts.
+func ErrorOf(ctx context.Context, err error) error {
+	// errors.As would also find a status that core.Do has joined with the loss of its lease.
+	if _, isStatus := err.(interface{ GRPCStatus() *status.Status }); isStatus {
+		return err
+	}
+	if e := rpc.ErrorOf(ctx, err); e != nil {
+		return &rejectionError{status.FromProto(e.Status), e}
+	}
+	return err
+}
 
 // rejectionError is a status for the client, and wraps the cause for outer interceptors. Its text is
 // that of the status, so an interceptor that wraps it reveals nothing more to the client.

@@ -31,7 +31,8 @@
 //
 // Every rejection is a *connect.Error with an ErrorInfo detail that has [ErrorDomain] and a reason
 // such as [ReasonBusy], and with a RetryInfo detail if a retry can succeed. On the server, errors.Is
-// matches a rejection with the errors of package core.
+// matches a rejection with the errors of package core. A handler that takes a lock itself gets the
+// same statuses from [ErrorOf].
 //
 // # Streams
 //

@@ -27,6 +27,31 @@ const (
 	ReasonLeaseLost   = rpc.ReasonLeaseLost   // ABORTED: the lease ended while the handler ran
 )
 
+// ErrorOf returns the status that an interceptor would give for an error of latchkit, also a wrapped
+// or joined one. It is for handlers that take a lock themselves. ctx is the context of the call that
+// failed: for work under a lease, pass the lease's context, which shows whether the lease was lost.
+//
+// The status names no key or host, and errors.Is still finds its cause. An outer [WithReplay] never
+// stores it, and it has no pushback trailer. Outages, configuration errors and dropped results are
+// logged at a limited rate.
+//
+// A lease that has ended comes before any other cause, and is [ReasonLeaseLost]. So is core.ErrClosed.
+// core.Do and core.Once report a lost lease even after their function has succeeded. Retry ABORTED
+// only if the work is safe to repeat. Under WithReplay, call [MarkDone] after the commit.
+// core.ErrResultDropped is [ReasonCompleted].
+//
+// ErrorOf returns nil for nil, and does not change an error that is itself a *connect.Error. Other
+// errors, including a context's or your database's, are unchanged, and may name keys or hosts.
+func ErrorOf(ctx context.Context, err error) error {
+	if _, isStatus := err.(*connect.Error); isStatus { //nolint:errorlint // core.Do may join a status with the loss of its lease
+		return err
+	}
+	if e := rpc.ErrorOf(ctx, err); e != nil {
+		return newError(e.Status, e)
+	}
+	return err
+}
+
 // reject returns a rejection as the call's error. Outer interceptors can match its cause.
 func reject(e *rpc.Error) error {
 	err := newError(e.Status, e)

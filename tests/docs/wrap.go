@@ -125,6 +125,7 @@ var pagePreludes = map[string]string{
 	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\nvar confirm http.Handler\n",
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
+	"docs/rpc.md":             "\nvar accounts []string\nvar transfer func(context.Context) (*struct{}, error)\n",
 	"docs/fallback.md": `
 var (
 	tx          *sql.Tx
@@ -205,7 +206,11 @@ func program(b block) (string, error) {
 	if body := at + b.text; isValidGo("package p\n" + body) {
 		return addHeader("p", prelude+body)
 	}
-	body := "func fragment() error {\n" + at + b.text
+	results, lastReturn := "error", "return nil"
+	if strings.Contains(b.text, "return nil, grpclock.") { // the body of an RPC handler
+		results, lastReturn = "(*struct{}, error)", "return nil, nil"
+	}
+	body := "func fragment() " + results + " {\n" + at + b.text
 	file, err := parser.ParseFile(token.NewFileSet(), b.page, "package p\n"+body+"\n}", 0)
 	if err != nil {
 		return "", err
@@ -214,7 +219,7 @@ func program(b block) (string, error) {
 	for _, name := range declaredVariables(fragment.Body) {
 		body += "\n_ = " + name
 	}
-	return addHeader("p", prelude+body+"\nreturn nil\n}")
+	return addHeader("p", prelude+body+"\n"+lastReturn+"\n}")
 }
 
 // lineDirective makes the compiler report positions in the block's page.

@@ -124,4 +124,22 @@ var admissionMutants = []mutant{
 		[]edit{{"internal/admit/misuse.go", "quotedKey.ReplaceAllString(", `regexp.MustCompile("^"+quotedKey.String()).ReplaceAllString(`}},
 		test{pkg: "internal/admit", name: "TestRefuse_LogsConflictsOfAllKeysAsOneMistake/handler"},
 	},
+	{
+		"ErrorOf tells a client to repeat work that an outage has interrupted",
+		[]edit{{"internal/admit/handler_error.go", "\tif lost := Loss(ctx, err); lost != nil {",
+			"\tif errors.Is(err, core.ErrUnavailable) {\n\t\treturn g.Refuse(ctx, err)\n\t}\n\tif lost := Loss(ctx, err); lost != nil {"}},
+		test{pkg: "tests/rpc", name: "TestErrorOf_Statuses/lost,_in_an_outage"},
+	},
+	{
+		"ErrorOf hides a lost lease behind the handler's status",
+		[]edit{{"grpclock/status.go", "err.(interface{ GRPCStatus() *status.Status }); isStatus", "status.FromError(err); isStatus"}},
+		test{pkg: "tests/rpc", name: "TestErrorOf_Statuses/lost,_joined_to_a_status"},
+	},
+	{
+		"an outer WithReplay stores the status of ErrorOf",
+		[]edit{{"contrib/connectlock/status.go", "return newError(e.Status, e)", "return newError(e.Status, hiddenCause{e.Error(), e.Unwrap()})"},
+			{"contrib/connectlock/status.go", "// reject returns a rejection", "type hiddenCause struct {\n\ttext string\n\terr error\n}\n\n" +
+				"func (h hiddenCause) Error() string { return h.text }\nfunc (h hiddenCause) Unwrap() error { return h.err }\n\n// reject returns a rejection"}},
+		test{pkg: "tests/rpc", name: "TestErrorOf_Statuses/busy/under_WithReplay"},
+	},
 }

@@ -26,11 +26,22 @@ type result struct {
 	receipt         string // the header x-receipt, or for an error also the trailer of that name
 	sum             string // the trailer x-sum-bin, decoded
 	replayed        bool
+	hasRetryInfo    bool
+	hasPushback     bool
 }
 
 func (r result) asReplay() result {
 	r.replayed = true
 	return r
+}
+
+func (r *result) addDetail(detail any) {
+	switch detail := detail.(type) {
+	case *errdetails.ErrorInfo:
+		r.reason = detail.Reason
+	case *errdetails.RetryInfo:
+		r.hasRetryInfo = true
+	}
 }
 
 // client calls the methods of a server for an order. stream is nil if the client has no streams.
@@ -80,10 +91,9 @@ func grpcResult(text string, err error, header, trailer metadata.MD) result {
 	st := status.Convert(err)
 	r := result{code: st.Code(), message: st.Message(), text: text, replayed: len(header["idempotency-replayed"]) > 0,
 		receipt: strings.Join(header["x-receipt"], ","), sum: strings.Join(trailer["x-sum-bin"], ",")}
+	r.hasPushback = len(trailer["grpc-retry-pushback-ms"]) > 0
 	for _, detail := range st.Details() {
-		if info, ok := detail.(*errdetails.ErrorInfo); ok {
-			r.reason = info.Reason
-		}
+		r.addDetail(detail)
 	}
 	return r
 }
@@ -139,14 +149,13 @@ func connectResult(text string, err error, header, trailer http.Header) result {
 		header, trailer = connectErr.Meta(), connectErr.Meta()
 		for _, detail := range connectErr.Details() {
 			value, _ := detail.Value()
-			if info, ok := value.(*errdetails.ErrorInfo); ok {
-				r.reason = info.Reason
-			}
+			r.addDetail(value)
 		}
 	}
 
 	sum, _ := connect.DecodeBinaryHeader(trailer.Get("X-Sum-Bin"))
 	r.sum, r.receipt = string(sum), strings.Join(header["X-Receipt"], ",")
 	r.replayed = header.Get("Idempotency-Replayed") == "true"
+	r.hasPushback = trailer.Get("Grpc-Retry-Pushback-Ms") != ""
 	return r
 }

@@ -45,7 +45,24 @@ type call struct {
 
 	// send sends a message. It is nil in a unary call.
 	send func(text string) error
+
+	// These are the functions of the server's adapter.
+	errorOf  func(context.Context, error) error
+	markDone func(context.Context)
+
+	// newStatus returns a status of the server's framework that wraps cause.
+	newStatus func(code codes.Code, cause error) error
 }
+
+// causedStatus is a gRPC status that wraps its cause, as a *connect.Error does.
+type causedStatus struct {
+	code  codes.Code
+	cause error
+}
+
+func (s causedStatus) Error() string              { return s.cause.Error() }
+func (s causedStatus) Unwrap() error              { return s.cause }
+func (s causedStatus) GRPCStatus() *status.Status { return status.New(s.code, s.Error()) }
 
 // handler implements both methods. Its text is the response of a unary call.
 type handler func(c call) (text string, err error)
@@ -60,10 +77,11 @@ type lockConfig struct {
 	wait             time.Duration
 	secret           []byte
 	acceptsDeclined  bool
+	acceptsAll       bool
 }
 
 func (c lockConfig) isSuccess(_ context.Context, _ any, err error) bool {
-	return err == nil || c.acceptsDeclined && strings.HasSuffix(err.Error(), errDeclined.Error())
+	return err == nil || c.acceptsAll || c.acceptsDeclined && strings.HasSuffix(err.Error(), errDeclined.Error())
 }
 
 func (c lockConfig) grpcOptions() []grpclock.Option {
@@ -96,6 +114,8 @@ type grpcService struct {
 func (s grpcService) run(c call) (string, error) {
 	c.setHeader = func(name, value string) error { return grpc.SetHeader(c.ctx, metadata.Pairs(name, value)) }
 	c.setTrailer = func(name, value string) error { return grpc.SetTrailer(c.ctx, metadata.Pairs(name, value)) }
+	c.errorOf, c.markDone = grpclock.ErrorOf, grpclock.MarkDone
+	c.newStatus = func(code codes.Code, cause error) error { return causedStatus{code, cause} }
 
 	text, err := s.handle(c)
 	if errors.Is(err, errDeclined) {
@@ -174,6 +194,8 @@ func newConnectHandler(config lockConfig, h handler, outer ...connect.HandlerOpt
 	run := func(c call) (string, error) {
 		info, _ := connect.CallInfoForHandlerContext(c.ctx)
 		c.setHeader, c.setTrailer = headerSetter(info.ResponseHeader()), headerSetter(info.ResponseTrailer())
+		c.errorOf, c.markDone = connectlock.ErrorOf, connectlock.MarkDone
+		c.newStatus = func(code codes.Code, cause error) error { return connect.NewError(connect.Code(code), cause) }
 
 		text, err := h(c)
 		if errors.Is(err, errDeclined) {

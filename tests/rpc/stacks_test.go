@@ -20,7 +20,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/latchkit/latchkit/core/locktest"
-	"github.com/latchkit/latchkit/grpclock"
 )
 
 // connectionKey holds the context of a call as it was outside of the lock. Handlers wait on it for
@@ -211,7 +210,7 @@ func (s *scenario) checkRetry(t *testing.T, got result, callUnlocked func() resu
 		// callFirst may have run the handler more than once.
 		want, wantRuns = callUnlocked(), max(2, s.runs.Load())
 	case s.isStream || !s.detached:
-		want = result{code: codes.AlreadyExists, reason: grpclock.ReasonCompleted, message: "the request was completed before"}
+		want = statusCooldown
 	default:
 		want = callUnlocked().asReplay()
 	}

@@ -123,6 +123,34 @@ func TestRPC_Replay(t *testing.T) {
 	wantEqual(t, "payments", queryNumber(t, `SELECT count(*) FROM payments`), 1)
 }
 
+func TestRPC_HandlersOwnLock(t *testing.T) {
+	startPodsOnRedis(t)
+	accounts := []string{"account:7", "account:3"}
+	transfer := func(ctx context.Context) (*wrapperspb.StringValue, error) {
+		if len(metadata.ValueFromIncomingContext(ctx, "lose")) > 0 {
+			if err := locks[0].ForceRelease(t.Context(), "account:7"); err != nil {
+				return nil, err
+			}
+		}
+		return wrapperspb.String("receipt"), ctx.Err()
+	}
+	handler := func(ctx context.Context) (*wrapperspb.StringValue, error) {
+		//docs:block docs/rpc.md grpclock.ErrorOf(
+	}
+	work = func(ctx context.Context) error {
+		_, err := handler(ctx)
+		return err
+	}
+	client := serveGRPC(t, grpc.NewServer(grpc.UnaryInterceptor(grpcAuth)))
+
+	release := hold(t, "account:7")
+	wantEqual(t, "a transfer from a busy account", client.pay("42"), codes.Aborted)
+	release()
+	wantEqual(t, "a later transfer", client.pay("42"), codes.OK)
+	wantEqual(t, "a transfer that loses its lease", client.pay("42", "lose", "yes"), codes.Aborted)
+	wantEqual(t, "an account is still held", isHeld(t, "account:3") || isHeld(t, "account:7"), false)
+}
+
 func TestRPC_Streams(t *testing.T) {
 	startPodsOnRedis(t)
 	streamAuth := func(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {

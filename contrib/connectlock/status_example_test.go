@@ -1,0 +1,36 @@
+package connectlock_test
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/latchkit/latchkit/contrib/connectlock"
+	"github.com/latchkit/latchkit/core"
+)
+
+func ExampleErrorOf() {
+	ctx := context.Background()
+	locks := newLocks(core.Local())
+	defer locks.Close(ctx)
+
+	moveMoney := func(ctx context.Context) error { return ctx.Err() }
+	transfer := func(ctx context.Context, accounts ...string) error {
+		both, err := core.AcquireAll(ctx, locks, accounts)
+		if err != nil {
+			return connectlock.ErrorOf(ctx, err)
+		}
+		defer both.Release(ctx)
+
+		err = moveMoney(both.Context())
+		return connectlock.ErrorOf(both.Context(), err) // this context shows a lost lease
+	}
+
+	other, _ := locks.Acquire(ctx, "account:7") // another call holds account 7
+	fmt.Println(transfer(ctx, "account:3", "account:7"))
+
+	other.Release(ctx)
+	fmt.Println(transfer(ctx, "account:3", "account:7"))
+	// Output:
+	// aborted: another request for this resource is being handled
+	// <nil>
+}
