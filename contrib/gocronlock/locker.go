@@ -41,8 +41,9 @@ var _ gocron.Locker = (*Locker)(nil)
 // tenths of the interval apart.
 //
 // A run keeps its key for nine tenths of the interval, so RunNow is usually skipped, and otherwise
-// can replace the next run. After shortening the interval on all machines, release the key with
-// [core.Locks.ForceRelease] or lockctl force while the job is not running.
+// can replace the next run. After shortening the interval or moving a job to an earlier hour, on all
+// machines, release the key with [core.Locks.ForceRelease] or lockctl force while the job is not
+// running.
 //
 // The options are those of [core.Locks.Acquire]. NewLocker panics if locks is nil or every is not
 // between 1 s and 31 days.
