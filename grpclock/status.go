@@ -32,13 +32,17 @@ const (
 // stores it, and it has no pushback trailer. Outages, configuration errors and dropped results are
 // logged at a limited rate.
 //
-// A lease that has ended comes before any other cause, and is [ReasonLeaseLost]. So is core.ErrClosed.
-// core.Do and core.Once report a lost lease even after their function has succeeded. Retry ABORTED
-// only if the work is safe to repeat. Under WithReplay, call [MarkDone] after the commit.
-// core.ErrResultDropped is [ReasonCompleted].
+// A lost lease gives [ReasonLeaseLost], even if an outage caused it or core.Do has joined it to a
+// status. core.ErrClosed gives that reason too, and core.ErrResultDropped gives [ReasonCompleted].
 //
-// ErrorOf returns nil for nil, and does not change an error that is itself a status. Other errors,
-// including a context's or your database's, are unchanged, and may name keys or hosts.
+// core.Do and core.Once report a lost lease even after their function has succeeded. Retry ABORTED
+// only if the work is safe to repeat. Under WithReplay, call [MarkDone] after the commit. If
+// core.WithMaxHold or Close ends their function, only that function's context shows it, so call
+// ErrorOf inside the function too.
+//
+// ErrorOf returns nil for nil. It does not change an error that is itself a status, such as
+// that of a call to another service which a lost lease has canceled. Other errors, including a
+// context's or your database's, are unchanged, and may name keys or hosts.
 func ErrorOf(ctx context.Context, err error) error {
 	// errors.As would also find a status that core.Do has joined with the loss of its lease.
 	if _, isStatus := err.(interface{ GRPCStatus() *status.Status }); isStatus {

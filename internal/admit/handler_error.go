@@ -3,6 +3,7 @@ package admit
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -21,7 +22,9 @@ func (g *Guard) RefuseHandlerError(ctx context.Context, err error) *Rejection {
 		return g.refuseInterrupted(ctx, lost)
 	}
 
-	switch {
+	switch cause := context.Cause(ctx); {
+	case isLoss(cause) && isRefusal(err):
+		return g.refuseInterrupted(ctx, fmt.Errorf("%w: %w", cause, err))
 	case isLeaseEnded(err): // the handler has used a lease after its release or transfer
 		return g.refuseInterrupted(ctx, err)
 	case errors.Is(err, core.ErrResultDropped):

@@ -155,6 +155,17 @@ var errorsOfLatchkit = map[string]struct {
 			return workUntilCanceled(ctx)
 		})
 	}, statusLeaseLost, core.ErrLost},
+	"lost, and then another lock fails": {func(o ownLock) error {
+		return o.transfer(func(context.Context) error {
+			locktest.Lose(o.t, o.locks, account)
+			return core.ErrUnavailable
+		})
+	}, statusLeaseLost, core.ErrUnavailable},
+	"held for its maximum time, in Do": {func(o ownLock) error {
+		return o.errorOf(o.ctx, core.Do(o.ctx, o.locks, account, func(ctx context.Context) error {
+			return o.errorOf(ctx, workUntilCanceled(ctx))
+		}, core.WithMaxHold(10*time.Millisecond)))
+	}, statusLeaseLost, core.ErrMaxHold},
 	"held for its maximum time": {func(o ownLock) error {
 		return o.transfer(workUntilCanceled, core.WithMaxHold(10*time.Millisecond))
 	}, statusLeaseLost, core.ErrMaxHold},
