@@ -71,7 +71,7 @@ func JSON(path string) KeyFunc {
 // whole body. See [WithMaxBody].
 //
 // The hash covers neither the path nor the query, and the key has no user, so join the user and the
-// route's parameters. Otherwise the same review of tickets 1 and 2 counts as a duplicate:
+// parameters of both. Otherwise the same review of tickets 1 and 2 counts as a duplicate:
 //
 //	By(Join(user, Param("id"), BodyHash()), WithCooldown(10*time.Second))
 func BodyHash() KeyFunc { return web.Keyed("body", onBody(web.BodyHash)) }

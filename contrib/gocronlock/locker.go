@@ -41,7 +41,7 @@ var _ gocron.Locker = (*Locker)(nil)
 // tenths of the interval apart.
 //
 // A run keeps its key for nine tenths of the interval, so RunNow is usually skipped, and otherwise
-// can replace the next run. After shortening the interval or moving a job to an earlier hour, on all
+// can replace the next run. After shortening the interval or moving a job to an earlier hour on all
 // machines, release the key with [core.Locks.ForceRelease] or lockctl force while the job is not
 // running.
 //
