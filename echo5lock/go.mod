@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.0.0-20270101011302-0e92d05b5285
+	github.com/latchkit/latchkit v0.0.0-20270101012107-1c2e5b55da59
 )
 
 require (
