@@ -54,10 +54,13 @@ const (
 
 	// stuckLocksRelease reports stuck locks and failing RedLock nodes, and has the same formats too.
 	stuckLocksRelease = "8f4437674154b17ec8bc08be53b549d87af691ba"
+
+	// errorOfRelease adds ErrorOf to the RPC adapters, and has the same formats too.
+	errorOfRelease = "92088b09d02625447c78ffc18197e45ceefc354c"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
