@@ -131,6 +131,11 @@ var admissionMutants = []mutant{
 		test{pkg: "tests/rpc", name: "TestErrorOf_Statuses/lost,_in_an_outage"},
 	},
 	{
+		"ErrorOf tells a client to repeat finished work whose lease was lost",
+		[]edit{{"internal/admit/handler_error.go", "case isLoss(cause) && isRefusal(err):", "case isLoss(cause):"}},
+		test{pkg: "tests/rpc", name: "TestErrorOf_SuccessAfterALostLease"},
+	},
+	{
 		"ErrorOf hides a lost lease behind the handler's status",
 		[]edit{{"grpclock/status.go", "err.(interface{ GRPCStatus() *status.Status }); isStatus", "status.FromError(err); isStatus"}},
 		test{pkg: "tests/rpc", name: "TestErrorOf_Statuses/lost,_joined_to_a_status"},

@@ -281,6 +281,29 @@ func TestErrorOf_LeavesOtherErrorsUnchanged(t *testing.T) {
 	}
 }
 
+// The transfer is committed, so ABORTED would make a client repeat it.
+func TestErrorOf_SuccessAfterALostLease(t *testing.T) {
+	t.Parallel()
+	withAndWithoutInterceptor(t, func(t *testing.T, config lockConfig) {
+		clients := serveBoth(t, config, func(c call) (string, error) {
+			own := ownLock{c, t, locktest.New(t)}
+			return "transferred", own.transfer(func(ctx context.Context) error {
+				locktest.Lose(t, own.locks, account)
+				<-ctx.Done()
+				return nil
+			})
+		})
+
+		want := result{text: "transferred"}
+		for name, client := range clients {
+			unary, stream := client.unary(t.Context(), name), client.stream(t.Context(), name+", stream")
+			if unary != want || stream.code != codes.OK {
+				t.Errorf("%s: a call got %+v and a stream %+v, want %+v and OK", name, unary, stream, want)
+			}
+		}
+	})
+}
+
 // A stream that has sent a message counts as done if it is cut off, but not if it is refused.
 func TestErrorOf_AfterTheFirstMessage(t *testing.T) {
 	t.Parallel()
