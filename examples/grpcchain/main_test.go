@@ -30,8 +30,11 @@ func checkOutput(t *testing.T, addr string) {
 	t.Log("\n" + out.String())
 
 	without, with, _ := strings.Cut(out.String(), "With owner tokens")
-	if charges.MatchString(without) || !strings.Contains(without, "payment: Aborted") {
+	if charges.MatchString(without) || !strings.Contains(without, "Billing rejects the call of Orders: Aborted") {
 		t.Error("Billing ran without an owner token")
+	}
+	if !strings.Contains(without, "payment: Internal") {
+		t.Error("Orders did not replace Billing's rejection with Internal")
 	}
 
 	held, charged := holds.FindStringSubmatch(with), charges.FindAllStringSubmatch(with, -1)

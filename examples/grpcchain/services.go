@@ -8,8 +8,11 @@ import (
 	"slices"
 
 	"github.com/redis/go-redis/v9"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/internal/demo"
@@ -49,7 +52,13 @@ func startOrders(out io.Writer, redisAddr, billingAddr string, lockOpts []grpclo
 			reply, err := rpc.Call(context.Background(), billing, methodCharge, order)
 			fmt.Fprintf(out, "  another client calls Billing: %s\n", describe(reply, err))
 
-			return rpc.Call(ctx, billing, methodCharge, order)
+			reply, err = rpc.Call(ctx, billing, methodCharge, order)
+			if isRejection(err) {
+				// Unchanged, it would tell the client that this handler has not run.
+				fmt.Fprintf(out, "  Billing rejects the call of Orders: %s\n", status.Code(err))
+				return "", status.Error(codes.Internal, "the call to Billing has failed")
+			}
+			return reply, err
 		})
 	})
 	if err != nil {
@@ -57,6 +66,16 @@ func startOrders(out io.Writer, redisAddr, billingAddr string, lockOpts []grpclo
 		return nil, err
 	}
 	return &service{orders.addr, func() { orders.stop(); billing.Close() }}, nil
+}
+
+// isRejection reports whether err comes from the callee's lock.
+func isRejection(err error) bool {
+	for _, detail := range status.Convert(err).Details() {
+		if info, ok := detail.(*errdetails.ErrorInfo); ok && info.GetDomain() == grpclock.ErrorDomain {
+			return true
+		}
+	}
+	return false
 }
 
 type service struct {
