@@ -18,7 +18,7 @@ func ExampleAcquireAll() {
 	}
 	defer both.Release(ctx)
 	for _, lease := range both.Leases() {
-		fmt.Println(lease.Key())
+		fmt.Println(lease.Key()) // a transaction calls sqllock.Fence for each lease, in this order
 	}
 	_, err = locks.Acquire(ctx, "account:7")
 	fmt.Println(errors.Is(err, core.ErrNotAcquired))

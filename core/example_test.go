@@ -149,20 +149,40 @@ func ExampleLocks_Losses() {
 	// Output: order:42 forced true
 }
 
+// The database records the token before each read. If it did so only at the write, both holders would
+// sell the last piece. In a SQL transaction, sqllock.Fence does this.
 func ExampleLease_Fence() {
 	locks, ctx := newLocal(), context.Background()
-	var newest int64 // the largest token that the database has recorded
-	write := func(lease *core.Lease) bool {
-		if lease.Fence() < newest {
+
+	// A row of the database. Its fence starts at 1, so that a lease without a token never passes.
+	stock, fence := 1, int64(1)
+	read := func(lease *core.Lease) (pieces int, ok bool) {
+		if lease.Fence() < fence {
+			return 0, false
+		}
+		fence = lease.Fence()
+		return stock, true
+	}
+	write := func(lease *core.Lease, pieces int) (ok bool) {
+		if lease.Fence() < fence {
 			return false
 		}
-		newest = lease.Fence()
+		stock = pieces
 		return true
 	}
-	paused, _ := locks.Acquire(ctx, "order:42", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
-	next, _ := locks.Acquire(ctx, "order:42", core.WithWait(time.Minute)) // the first has expired
-	fmt.Println(write(next), write(paused))
-	// Output: true false
+
+	paused, _ := locks.Acquire(ctx, "sku:lamp", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
+	fmt.Println(read(paused))
+	next, _ := locks.Acquire(ctx, "sku:lamp", core.WithWait(time.Minute)) // the first has expired
+	fmt.Println(read(next))
+
+	fmt.Println("the paused holder sells it:", write(paused, 0))
+	fmt.Println("the next holder sells it:", write(next, 0))
+	// Output:
+	// 1 true
+	// 1 true
+	// the paused holder sells it: false
+	// the next holder sells it: true
 }
 
 func ExampleLease_Extend() {

@@ -33,14 +33,15 @@ func ExampleOnce() {
 func ExampleWithFingerprint() {
 	ctx := context.Background()
 	locks := newLocal()
-	lease, err := locks.Acquire(ctx, "submission:8e03", core.WithFingerprint("three apples"))
+	key := core.JoinKey("submission", "ada", "8e03") // the authenticated user and the client's key
+	lease, err := locks.Acquire(ctx, key, core.WithFingerprint("three apples"))
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer lease.Release(ctx)
 
-	_, err = locks.Acquire(ctx, "submission:8e03", core.WithFingerprint("four apples"), core.WithWait(time.Minute))
+	_, err = locks.Acquire(ctx, key, core.WithFingerprint("four apples"), core.WithWait(time.Minute))
 	var busy *core.NotAcquiredError
 	if errors.As(err, &busy) { // returned at once, because waiting cannot resolve a mismatch
 		fmt.Println("this key is taken for", busy.Fingerprint)

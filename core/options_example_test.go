@@ -139,11 +139,12 @@ func ExampleDefault() {
 
 func ExampleNotAcquiredError_mismatch() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "submission:8e03", core.WithFingerprint("pay 5"))
+	key := core.JoinKey("submission", "ada", "8e03") // the authenticated user and the client's key
+	lease, _ := locks.Acquire(ctx, key, core.WithFingerprint("pay 5"))
 	defer lease.Release(ctx)
 
 	var busy *core.NotAcquiredError
-	_, err := locks.Acquire(ctx, "submission:8e03", core.WithFingerprint("pay 5000"))
+	_, err := locks.Acquire(ctx, key, core.WithFingerprint("pay 5000"))
 	fmt.Println(errors.As(err, &busy) && busy.Mismatch)
 	// Output: true
 }

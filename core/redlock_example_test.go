@@ -37,6 +37,10 @@ func ExampleRedLock() {
 		fmt.Println("no majority replied")
 		return
 	}
+	if err != nil {
+		fmt.Println(err) // such as core.ErrNotAcquired for a busy key
+		return
+	}
 	defer lease.Release(context.Background())
 	// Output: no majority replied
 }

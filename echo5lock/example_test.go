@@ -28,7 +28,7 @@ func hold(key string) (release func()) {
 	return func() { _ = lease.Release(context.Background()) }
 }
 
-// send prints the status of the response to r, its Retry-After, and its body or problem title.
+// send prints the status of the response to r, its advice on retries, and its body or problem title.
 func send(service http.Handler, r *http.Request) {
 	w := httptest.NewRecorder()
 	service.ServeHTTP(w, r)
@@ -41,8 +41,21 @@ func send(service http.Handler, r *http.Request) {
 	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
 		body, _, _ = strings.Cut(title, `"`)
 	}
+	if retry := w.Header().Get("X-Should-Retry"); retry != "" {
+		body = strings.TrimSpace(body) + " (X-Should-Retry: " + retry + ")"
+	}
 	fmt.Println(strings.TrimSpace(line + " " + body))
 }
+
+// newOrder returns a request that creates an order, with the client's idempotency key.
+func newOrder(key, body string) *http.Request {
+	r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(body))
+	r.Header.Set("Idempotency-Key", key)
+	return r
+}
+
+// user stands for a key function that returns the user that your authentication has verified.
+var user = echo5lock.Named("user", func(*echo.Context) (string, error) { return "ada", nil })
 
 // showKey is a handler that shows the key it runs under.
 func showKey(c *echo.Context) error {
@@ -69,9 +82,10 @@ func Example() {
 }
 
 func ExampleBy() {
-	byTenant := func(c *echo.Context) (string, error) {
-		return "tenant:" + c.Request().Header.Get("X-Tenant"), nil
-	}
+	// Named escapes the value, and rejects an empty one.
+	byTenant := echo5lock.Named("tenant", func(c *echo.Context) (string, error) {
+		return c.Request().Header.Get("X-Tenant"), nil // as set by your gateway, not by the client
+	})
 	e := echo.New()
 	e.POST("/import", showKey, echo5lock.By(byTenant, echo5lock.WithLocker(locks)))
 	r1 := httptest.NewRequest(http.MethodPost, "/import", nil)
@@ -80,34 +94,70 @@ func ExampleBy() {
 	// Output: 200 tenant:acme
 }
 
+// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
+// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
 func ExampleWithSuccess() {
+	attempts, hasFunds := 0, false
+	buy := func(c *echo.Context) error {
+		attempts++
+		if !hasFunds {
+			return echo.NewHTTPError(http.StatusPaymentRequired, fmt.Sprintf("attempt %d: declined", attempts))
+		}
+		return c.String(http.StatusOK, fmt.Sprintf("attempt %d: paid", attempts))
+	}
+
+	isFinal := func(c *echo.Context, err error) bool {
+		_, status := echo.ResolveResponseStatus(c.Response(), err)
+		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
+	}
 	e := echo.New()
-	e.POST("/orders/:order/pay", pay, echo5lock.ByParam("order", echo5lock.WithLocker(locks), echo5lock.WithCooldown(time.Minute),
-		echo5lock.WithSuccess(func(c *echo.Context, err error) bool {
-			_, status := echo.ResolveResponseStatus(c.Response(), err)
-			return err == nil && (status == http.StatusCreated || status == http.StatusUnprocessableEntity) // refused for good
-		})))
+	e.Use(echo5lock.Idempotency(user, 24*time.Hour, echo5lock.WithLocker(locks), echo5lock.WithSuccess(isFinal)))
+	e.POST("/orders", buy)
+
+	send(e, newOrder("9b01", "2 lamps"))
+	hasFunds = true
+	send(e, newOrder("9b01", "2 lamps")) // a retry, which does not try the card again
+	send(e, newOrder("9b02", "2 lamps")) // a new submission
+	send(e, newOrder("9b02", "2 lamps")) // its retry
+	// Output:
+	// 402 {"message":"attempt 1: declined"}
+	// 402 {"message":"attempt 1: declined"}
+	// 200 attempt 2: paid
+	// 200 attempt 2: paid
+}
+
+// A client retries after "busy", but must not after "completed", so the response tells them apart.
+func ExampleWithErrorHandler() {
+	reject := func(c *echo.Context, err error) error {
+		var refusal *httplock.Refusal
+		if !errors.As(err, &refusal) {
+			return err
+		}
+		refusal.Advise(c.Response().Header()) // tells the client whether and when to retry
+
+		text := refusal.Title
+		switch refusal.Type {
+		case httplock.TypeBusy:
+			text = "this order is being paid"
+		case httplock.TypeCompleted:
+			text = "this order has been paid"
+		}
+		return c.String(refusal.Status, text)
+	}
+	lock := echo5lock.ByParam("order", echo5lock.WithLocker(locks), echo5lock.WithErrorHandler(reject),
+		echo5lock.WithCooldown(time.Minute), echo5lock.WithDetached())
+	e := echo.New()
+	e.POST("/orders/:order/pay", pay, lock)
+
+	release := hold("order:1002")
+	send(e, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	release()
 	send(e, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
 	send(e, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
 	// Output:
+	// 409 Retry-After 1: this order is being paid
 	// 201
-	// 409 Retry-After 60: The request was completed
-}
-
-func ExampleWithErrorHandler() {
-	e := echo.New()
-	e.POST("/orders/:order/pay", pay, echo5lock.ByParam("order", echo5lock.WithLocker(locks),
-		echo5lock.WithErrorHandler(func(c *echo.Context, err error) error {
-			var refusal *httplock.Refusal
-			if errors.As(err, &refusal) {
-				refusal.Advise(c.Response().Header())
-				return c.String(refusal.Status, "please come back later")
-			}
-			return err
-		})))
-	defer hold("order:42")()
-	send(e, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
-	// Output: 409 Retry-After 1: please come back later
+	// 409 Retry-After 60: this order has been paid (X-Should-Retry: false)
 }
 
 func ExampleLease() {

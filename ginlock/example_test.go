@@ -28,7 +28,7 @@ func hold(key string) (release func()) {
 	return func() { _ = lease.Release(context.Background()) }
 }
 
-// send prints the status of the response to r, its Retry-After, and its body or problem title.
+// send prints the status of the response to r, its advice on retries, and its body or problem title.
 func send(service http.Handler, r *http.Request) {
 	w := httptest.NewRecorder()
 	service.ServeHTTP(w, r)
@@ -41,6 +41,9 @@ func send(service http.Handler, r *http.Request) {
 	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
 		body, _, _ = strings.Cut(title, `"`)
 	}
+	if retry := w.Header().Get("X-Should-Retry"); retry != "" {
+		body = strings.TrimSpace(body) + " (X-Should-Retry: " + retry + ")"
+	}
 	fmt.Println(strings.TrimSpace(line + " " + body))
 }
 
@@ -50,6 +53,9 @@ func newOrder(key, body string) *http.Request {
 	r.Header.Set("Idempotency-Key", key)
 	return r
 }
+
+// user stands for a key function that returns the user that your authentication has verified.
+var user = ginlock.Named("user", func(*gin.Context) (string, error) { return "ada", nil })
 
 // showKey is a handler that shows the key it runs under.
 func showKey(c *gin.Context) {
@@ -75,9 +81,10 @@ func ExampleByParam() {
 }
 
 func ExampleBy() {
-	byTenant := func(c *gin.Context) (string, error) {
-		return "tenant:" + c.GetHeader("X-Tenant"), nil
-	}
+	// Named escapes the value, and rejects an empty one.
+	byTenant := ginlock.Named("tenant", func(c *gin.Context) (string, error) {
+		return c.GetHeader("X-Tenant"), nil // as set by your gateway, not by the client
+	})
 	r := gin.New()
 	r.POST("/import", ginlock.By(byTenant, ginlock.WithLocker(locks)), showKey)
 	r1 := httptest.NewRequest(http.MethodPost, "/import", nil)
@@ -108,22 +115,25 @@ func ExampleQuery() {
 	// 400 The request has no usable key
 }
 
+// Join a key that clients choose with the user.
 func ExampleHeader() {
+	submission := ginlock.Join(user, ginlock.Header("Idempotency-Key"))
 	r := gin.New()
-	r.POST("/pay", ginlock.By(ginlock.Header("Idempotency-Key"), ginlock.WithLocker(locks)), showKey)
+	r.POST("/pay", ginlock.By(submission, ginlock.WithLocker(locks)), showKey)
 	request := httptest.NewRequest(http.MethodPost, "/pay", nil)
 	request.Header.Set("Idempotency-Key", "7f1c")
 	send(r, request)
-	// Output: 200 Idempotency-Key:7f1c
+	// Output: 200 user\:ada:Idempotency-Key\:7f1c
 }
 
+// Keys are stored as text, so do not use a secret such as a session cookie.
 func ExampleCookie() {
 	r := gin.New()
-	r.POST("/pay", ginlock.By(ginlock.Cookie("session"), ginlock.WithLocker(locks)), showKey)
+	r.POST("/pay", ginlock.By(ginlock.Cookie("cart"), ginlock.WithLocker(locks)), showKey)
 	request := httptest.NewRequest(http.MethodPost, "/pay", nil)
-	request.AddCookie(&http.Cookie{Name: "session", Value: "s1"})
+	request.AddCookie(&http.Cookie{Name: "cart", Value: "7"})
 	send(r, request)
-	// Output: 200 session:s1
+	// Output: 200 cart:7
 }
 
 func ExampleForm() {
@@ -151,9 +161,9 @@ func ExampleJSON() {
 
 func ExampleBodyHash() {
 	r := gin.New()
-	r.POST("/events", ginlock.By(ginlock.BodyHash(), ginlock.WithLocker(locks)), showKey)
-	send(r, httptest.NewRequest(http.MethodPost, "/events", strings.NewReader("abc")))
-	// Output: 200 body:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad
+	r.POST("/orders", ginlock.By(ginlock.Join(user, ginlock.BodyHash()), ginlock.WithLocker(locks)), showKey)
+	send(r, httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader("abc")))
+	// Output: 200 user\:ada:body\:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad
 }
 
 func ExampleNamed() {
@@ -194,7 +204,7 @@ func ExampleWithAcquire() {
 }
 
 // A duplicate of a request that has just succeeded is rejected. WithDetached keeps a disconnect
-// from canceling the payment halfway.
+// from canceling the payment halfway. Give such a handler a deadline, because a hung one keeps its key.
 func ExampleWithCooldown() {
 	r := gin.New()
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks), ginlock.WithCooldown(time.Minute), ginlock.WithDetached()), pay)
@@ -202,13 +212,12 @@ func ExampleWithCooldown() {
 	send(r, httptest.NewRequest(http.MethodPost, "/orders/1001/pay", nil))
 	// Output:
 	// 201
-	// 409 Retry-After 60: The request was completed
+	// 409 Retry-After 60: The request was completed (X-Should-Retry: false)
 }
 
 func ExampleWithReplay() {
 	orders := 0
 	create := func(c *gin.Context) { orders++; c.String(http.StatusCreated, "order %d", orders) }
-	user := func(*gin.Context) (string, error) { return "ada", nil } // the logged-in user
 	r := gin.New()
 	r.POST("/orders", ginlock.By(ginlock.Join(user, ginlock.Header("Idempotency-Key")), ginlock.WithLocker(locks), ginlock.WithReplay(24*time.Hour)), create)
 	send(r, newOrder("8e03", "2 lamps"))
@@ -222,15 +231,17 @@ func ExampleWithReplay() {
 
 func ExampleWithMaxReplay() {
 	create := func(c *gin.Context) { c.String(http.StatusCreated, "a secret") }
+	submission := ginlock.Join(user, ginlock.Header("Idempotency-Key"))
 	r := gin.New()
-	r.POST("/orders", ginlock.By(ginlock.Header("Idempotency-Key"), ginlock.WithLocker(locks), ginlock.WithReplay(24*time.Hour), ginlock.WithMaxReplay(0)), create)
+	r.POST("/orders", ginlock.By(submission, ginlock.WithLocker(locks), ginlock.WithReplay(24*time.Hour), ginlock.WithMaxReplay(0)), create)
 	send(r, newOrder("8e04", ""))
 	send(r, newOrder("8e04", "")) // it does not run again, but its response was not stored
 	// Output:
 	// 201 a secret
-	// 409 The request was completed
+	// 409 The request was completed (X-Should-Retry: false)
 }
 
+// Give such a handler a deadline, because a hung one keeps its key.
 func ExampleWithDetached() {
 	pay := func(c *gin.Context) {
 		c.Request.Context().Value(client{}).(context.CancelFunc)() // the client hangs up
@@ -246,18 +257,40 @@ func ExampleWithDetached() {
 
 type client struct{}
 
+// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
+// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
 func ExampleWithSuccess() {
+	attempts, hasFunds := 0, false
+	buy := func(c *gin.Context) {
+		attempts++
+		if !hasFunds {
+			c.String(http.StatusPaymentRequired, "attempt %d: declined", attempts)
+			return
+		}
+		c.String(http.StatusOK, "attempt %d: paid", attempts)
+	}
+
+	isFinal := func(c *gin.Context) bool {
+		if len(c.Errors) > 0 && !c.Writer.Written() { // c.Error alone leaves the status at 200
+			return false
+		}
+		status := c.Writer.Status()
+		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
+	}
 	r := gin.New()
-	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks), ginlock.WithCooldown(time.Minute),
-		ginlock.WithSuccess(func(c *gin.Context) bool {
-			status := c.Writer.Status()
-			return status == http.StatusCreated || status == http.StatusUnprocessableEntity // the order is declined for good
-		})), pay)
-	send(r, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
-	send(r, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	r.Use(ginlock.Idempotency(user, 24*time.Hour, ginlock.WithLocker(locks), ginlock.WithSuccess(isFinal)))
+	r.POST("/orders", buy)
+
+	send(r, newOrder("9b01", "2 lamps"))
+	hasFunds = true
+	send(r, newOrder("9b01", "2 lamps")) // a retry, which does not try the card again
+	send(r, newOrder("9b02", "2 lamps")) // a new submission
+	send(r, newOrder("9b02", "2 lamps")) // its retry
 	// Output:
-	// 201
-	// 409 Retry-After 60: The request was completed
+	// 402 attempt 1: declined
+	// 402 attempt 1: declined
+	// 200 attempt 2: paid
+	// 200 attempt 2: paid
 }
 
 func ExampleWithRetryAfter() {
@@ -285,16 +318,31 @@ func ExampleWithMaxBody() {
 	// 413 The body is too large
 }
 
+// A route that returns secrets is exempt, so that its responses are not stored. A skipped request
+// runs without the lock, so never let a client choose to skip it.
 func ExampleWithSkipper() {
+	runs := 0
+	create := func(c *gin.Context) {
+		runs++
+		c.String(http.StatusOK, "%s: run %d", c.FullPath(), runs)
+	}
+
+	skipSecrets := ginlock.WithSkipper(func(c *gin.Context) bool { return c.FullPath() == "/tokens" })
 	r := gin.New()
-	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks),
-		ginlock.WithSkipper(func(c *gin.Context) bool { return c.Request.URL.Query().Has("dry-run") })), pay)
-	defer hold("order:42")()
-	send(r, httptest.NewRequest(http.MethodPost, "/orders/42/pay?dry-run", nil))
-	send(r, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
+	r.Use(ginlock.Idempotency(user, 24*time.Hour, ginlock.WithLocker(locks), skipSecrets))
+	r.POST("/orders", create)
+	r.POST("/tokens", create)
+
+	for _, path := range []string{"/orders", "/orders", "/tokens", "/tokens"} {
+		request := httptest.NewRequest(http.MethodPost, path, nil)
+		request.Header.Set("Idempotency-Key", "5c01"+path)
+		send(r, request)
+	}
 	// Output:
-	// 201
-	// 409 Retry-After 1: The resource is busy
+	// 200 /orders: run 1
+	// 200 /orders: run 1
+	// 200 /tokens: run 2
+	// 200 /tokens: run 3
 }
 
 // Payments are refused while the fallback can lock in this process only.
@@ -305,19 +353,39 @@ func ExampleWithAllowDegraded() {
 	// Output: 201
 }
 
+// A client retries after "busy", but must not after "completed", so the response tells them apart.
 func ExampleWithErrorHandler() {
+	reject := func(c *gin.Context, err error) {
+		var refusal *httplock.Refusal
+		if !errors.As(err, &refusal) {
+			c.Status(http.StatusInternalServerError)
+			return
+		}
+		refusal.Advise(c.Writer.Header()) // tells the client whether and when to retry
+
+		text := refusal.Title
+		switch refusal.Type {
+		case httplock.TypeBusy:
+			text = "this order is being paid"
+		case httplock.TypeCompleted:
+			text = "this order has been paid"
+		}
+		c.String(refusal.Status, text)
+	}
+	lock := ginlock.ByParam("order", ginlock.WithLocker(locks), ginlock.WithErrorHandler(reject),
+		ginlock.WithCooldown(time.Minute), ginlock.WithDetached())
 	r := gin.New()
-	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithLocker(locks),
-		ginlock.WithErrorHandler(func(c *gin.Context, err error) {
-			var refusal *httplock.Refusal
-			if errors.As(err, &refusal) {
-				refusal.Advise(c.Writer.Header())
-				c.String(refusal.Status, "please come back later")
-			}
-		})), pay)
-	defer hold("order:42")()
-	send(r, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
-	// Output: 409 Retry-After 1: please come back later
+	r.POST("/orders/:order/pay", lock, pay)
+
+	release := hold("order:1002")
+	send(r, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	release()
+	send(r, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	send(r, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	// Output:
+	// 409 Retry-After 1: this order is being paid
+	// 201
+	// 409 Retry-After 60: this order has been paid (X-Should-Retry: false)
 }
 
 func ExampleLease() {

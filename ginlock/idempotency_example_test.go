@@ -13,9 +13,6 @@ import (
 	"github.com/latchkit/latchkit/ginlock"
 )
 
-// user is a key function that returns the authenticated user.
-func user(*gin.Context) (string, error) { return "ada", nil }
-
 func ExampleIdempotency() {
 	orders := 0
 	create := func(c *gin.Context) {
@@ -112,5 +109,5 @@ func ExampleMarkDone() {
 	send(r, newOrder("7a05", "2 lamps"))
 	// Output:
 	// 502
-	// 409 The request was completed
+	// 409 The request was completed (X-Should-Retry: false)
 }

@@ -2,7 +2,6 @@ package grpclock_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -39,7 +38,7 @@ func (payments) StreamingOutputCall(_ *testpb.StreamingOutputCallRequest, stream
 	return stream.Send(&testpb.StreamingOutputCallResponse{Payload: &testpb.Payload{Body: []byte("done under " + lease.Key())}})
 }
 
-// serveExample serves on a loopback port until close is callee.
+// serveExample serves on a loopback port until close is called.
 func serveExample(server *grpc.Server, dial ...grpc.DialOption) (client testpb.TestServiceClient, close func()) {
 	testpb.RegisterTestServiceServer(server, payments{})
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
@@ -157,6 +156,32 @@ func callMethod(intercept grpc.UnaryServerInterceptor, method string, req any) {
 	}
 }
 
+type userKey struct{}
+
+// user is a key function for the user that authentication has put into the context. Metadata would
+// let a client name any user.
+var user = grpclock.Named("user", func(ctx context.Context, _ any) (string, error) {
+	id, _ := ctx.Value(userKey{}).(string)
+	return id, nil
+})
+
+// incomingContext returns the context of a call with an idempotency key, after authentication.
+func incomingContext(userID, key string) context.Context {
+	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("idempotency-key", key))
+	return context.WithValue(ctx, userKey{}, userID)
+}
+
+// createOrder calls handler through intercept as gRPC does, and prints the result.
+func createOrder(ctx context.Context, intercept grpc.UnaryServerInterceptor, handler grpc.UnaryHandler, items string) {
+	resp, err := intercept(ctx, wrapperspb.String(items), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Create"}, handler)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(resp.(*wrapperspb.StringValue).Value)
+}
+
+// Join a key that clients choose with the user, as in the example of WithReplay.
 func ExampleMetadata() {
 	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("idempotency-key", "a1"))
 
@@ -214,27 +239,38 @@ func ExampleWithPerMethod() {
 	// lock /shop.Orders/Cancel value:42
 }
 
+// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
+// submission of a unary method. A cooldown or a stream would report the unpaid order as completed.
 func ExampleWithSuccess() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-
-	// A declined payment is final, so its repetitions are rejected too.
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
-		grpclock.WithCooldown(time.Minute),
-		grpclock.WithSuccess(func(ctx context.Context, resp any, err error) bool {
-			return err == nil || status.Code(err) == codes.FailedPrecondition
-		}))
-
-	info := &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"}
-	for range 2 {
-		_, err := intercept(context.Background(), wrapperspb.String("42"), info, func(context.Context, any) (any, error) {
-			return nil, status.Error(codes.FailedPrecondition, "declined")
-		})
-		fmt.Println(status.Code(err), errors.Is(err, core.ErrNotAcquired))
+	attempts, hasFunds := 0, false
+	buy := func(context.Context, any) (any, error) {
+		attempts++
+		if !hasFunds {
+			return nil, status.Errorf(codes.FailedPrecondition, "attempt %d: declined", attempts)
+		}
+		return wrapperspb.String(fmt.Sprintf("attempt %d: paid", attempts)), nil
 	}
+
+	isFinal := func(_ context.Context, _ any, err error) bool {
+		return err == nil || status.Code(err) == codes.FailedPrecondition
+	}
+	submission := grpclock.Join(user, grpclock.Metadata("idempotency-key"))
+	intercept := grpclock.UnaryServerInterceptor(submission, grpclock.WithLocker(locks),
+		grpclock.WithMethods("/shop.Orders/Create"),
+		grpclock.WithReplay(24*time.Hour), grpclock.WithSuccess(isFinal))
+
+	createOrder(incomingContext("ada", "9b01"), intercept, buy, "2 lamps")
+	hasFunds = true
+	createOrder(incomingContext("ada", "9b01"), intercept, buy, "2 lamps") // a retry, which does not try the card again
+	createOrder(incomingContext("ada", "9b02"), intercept, buy, "2 lamps") // a new submission
+	createOrder(incomingContext("ada", "9b02"), intercept, buy, "2 lamps") // its retry
 	// Output:
-	// FailedPrecondition false
-	// AlreadyExists true
+	// rpc error: code = FailedPrecondition desc = attempt 1: declined
+	// rpc error: code = FailedPrecondition desc = attempt 1: declined
+	// attempt 2: paid
+	// attempt 2: paid
 }
 
 // newLocks returns locks on a backend. A real service passes core.Redis(rdb).
@@ -280,6 +316,7 @@ func ExampleWithCooldown() {
 	// Output: rpc error: code = AlreadyExists desc = the request was completed before
 }
 
+// The key includes the authenticated user, so that nobody gets another user's response.
 func ExampleWithReplay() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
@@ -288,35 +325,36 @@ func ExampleWithReplay() {
 		orders++
 		return wrapperspb.String(fmt.Sprint("order ", orders)), nil
 	}
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Metadata("idempotency-key"), grpclock.WithLocker(locks),
+	submission := grpclock.Join(user, grpclock.Metadata("idempotency-key"))
+	intercept := grpclock.UnaryServerInterceptor(submission, grpclock.WithLocker(locks),
 		grpclock.WithReplay(24*time.Hour),
 		grpclock.WithAcquire(core.WithWait(5*time.Second))) // a retry waits for the first call
 
-	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("idempotency-key", "8e03"))
-	for _, what := range []string{"2 lamps", "2 lamps", "3 lamps"} {
-		resp, err := intercept(ctx, wrapperspb.String(what), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Create"}, create)
-		if err != nil {
-			fmt.Println(err)
-			continue
-		}
-		fmt.Println(resp.(*wrapperspb.StringValue).Value)
-	}
+	createOrder(incomingContext("ada", "8e03"), intercept, create, "2 lamps")
+	createOrder(incomingContext("ada", "8e03"), intercept, create, "2 lamps") // a retry after a lost response
+	createOrder(incomingContext("ada", "8e03"), intercept, create, "3 lamps")
+	createOrder(incomingContext("bob", "8e03"), intercept, create, "2 lamps") // another user
 	// Output:
 	// order 1
 	// order 1
 	// rpc error: code = InvalidArgument desc = the key belongs to another request
+	// order 2
 }
 
 func ExampleWithMaxReplay() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
+	create := func(context.Context, any) (any, error) { return wrapperspb.String("a secret"), nil }
+	submission := grpclock.Join(user, grpclock.Metadata("idempotency-key"))
+	intercept := grpclock.UnaryServerInterceptor(submission, grpclock.WithLocker(locks),
 		grpclock.WithAcquire(core.WithWait(5*time.Second)),
 		grpclock.WithReplay(24*time.Hour), grpclock.WithMaxReplay(0)) // no response is stored
 
-	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	// Output: rpc error: code = AlreadyExists desc = the request was completed before
+	createOrder(incomingContext("ada", "8e03"), intercept, create, "2 lamps")
+	createOrder(incomingContext("ada", "8e03"), intercept, create, "2 lamps")
+	// Output:
+	// a secret
+	// rpc error: code = AlreadyExists desc = the request was completed before
 }
 
 func ExampleWithRetryAfter() {
@@ -347,6 +385,7 @@ func ExampleWithAllowDegraded() {
 }
 
 // A service that holds order 42 calls another, which locks order 42 as well.
+// Use TLS and authentication, and do not let a handler return the callee's rejection unchanged.
 func ExampleUnaryClientInterceptor() {
 	ctx := context.Background()
 	backend := core.Local() // core.Redis(rdb), for services on several machines
@@ -379,6 +418,7 @@ func ExampleUnaryClientInterceptor() {
 	// <nil>
 }
 
+// Use TLS and authentication, and do not let a handler return the callee's rejection unchanged.
 func ExampleStreamClientInterceptor() {
 	ctx := context.Background()
 	backend := core.Local() // core.Redis(rdb), for services on several machines
@@ -387,9 +427,10 @@ func ExampleStreamClientInterceptor() {
 	defer callee.Close(ctx)
 
 	secret := grpclock.WithOwnerSecret([]byte("at least 16 bytes, the same on both ends"))
+	maxHold := grpclock.WithAcquire(core.WithMaxHold(time.Minute)) // limits idle streams
 	client, stop := serveExample(
 		grpc.NewServer(grpc.StreamInterceptor(
-			grpclock.StreamServerInterceptor(grpclock.Metadata("upload-id"), grpclock.WithLocker(callee), secret))),
+			grpclock.StreamServerInterceptor(grpclock.Metadata("upload-id"), grpclock.WithLocker(callee), secret, maxHold))),
 		grpc.WithStreamInterceptor(grpclock.StreamClientInterceptor(secret)))
 	defer stop()
 
@@ -456,10 +497,14 @@ func ExampleWithDetached() {
 func ExampleWithFingerprint() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("payload.body"), grpclock.WithLocker(locks),
+	auth := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+		return next(context.WithValue(ctx, userKey{}, "ada"), req) // stands for your authentication
+	}
+	submission := grpclock.Join(user, grpclock.Field("payload.body"))
+	intercept := grpclock.UnaryServerInterceptor(submission, grpclock.WithLocker(locks),
 		grpclock.WithAcquire(core.WithWait(5*time.Second)),
 		grpclock.WithReplay(24*time.Hour), grpclock.WithFingerprint(grpclock.Field("response_size")))
-	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
+	client, stop := serveExample(grpc.NewServer(grpc.ChainUnaryInterceptor(auth, intercept)))
 	defer stop()
 
 	id := &testpb.Payload{Body: []byte("8e03")}
@@ -478,7 +523,8 @@ func ExampleWithFingerprint() {
 	// InvalidArgument []
 }
 
-// An event that is delivered again is a retry, whatever else has changed in it.
+// An event that is delivered again is a retry, whatever else has changed in it. Its ID needs no user
+// if only its sender may call the method.
 func ExampleWithoutFingerprint() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
@@ -508,13 +554,14 @@ func (h frameworkHeader) Keys() []string { return slices.Collect(maps.Keys(h.Hea
 func ExampleContextWithReplyHeader() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
+	submission := grpclock.Join(user, grpclock.Metadata("idempotency-key"))
+	intercept := grpclock.UnaryServerInterceptor(submission, grpclock.WithLocker(locks),
 		grpclock.WithReplay(24*time.Hour), grpclock.WithAcquire(core.WithWait(time.Second)))
 
 	for range 2 {
 		header := frameworkHeader{http.Header{}}
-		ctx := grpclock.ContextWithReplyHeader(context.Background(), header)
-		_, err := intercept(ctx, wrapperspb.String("8e03"), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"},
+		ctx := grpclock.ContextWithReplyHeader(incomingContext("ada", "8e03"), header)
+		_, err := intercept(ctx, wrapperspb.String("42"), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"},
 			func(context.Context, any) (any, error) {
 				header.Set("Location", "/payments/7")
 				return wrapperspb.String("paid"), nil

@@ -15,7 +15,9 @@ func ExampleErrorOf() {
 	locks := newLocks(core.Local())
 	defer locks.Close(ctx)
 
-	moveMoney := func(ctx context.Context) error { return ctx.Err() }
+	// moveMoney stands for a transaction that begins with sqllock.Fence for each lease, and returns
+	// nil once it has committed.
+	moveMoney := func(context.Context, []*core.Lease) error { return nil }
 	transfer := func(ctx context.Context, accounts ...string) error {
 		both, err := core.AcquireAll(ctx, locks, accounts)
 		if err != nil {
@@ -23,7 +25,7 @@ func ExampleErrorOf() {
 		}
 		defer both.Release(ctx)
 
-		err = moveMoney(both.Context())
+		err = moveMoney(both.Context(), both.Leases())
 		return grpclock.ErrorOf(both.Context(), err) // this context shows a lost lease
 	}
 

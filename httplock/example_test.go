@@ -26,7 +26,7 @@ func hold(key string) (release func()) {
 	return func() { _ = lease.Release(context.Background()) }
 }
 
-// send prints the status of the response to r, its Retry-After, and its body or problem title.
+// send prints the status of the response to r, its advice on retries, and its body or problem title.
 func send(service http.Handler, r *http.Request) {
 	w := httptest.NewRecorder()
 	service.ServeHTTP(w, r)
@@ -39,6 +39,9 @@ func send(service http.Handler, r *http.Request) {
 	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
 		body, _, _ = strings.Cut(title, `"`)
 	}
+	if retry := w.Header().Get("X-Should-Retry"); retry != "" {
+		body = strings.TrimSpace(body) + " (X-Should-Retry: " + retry + ")"
+	}
 	fmt.Println(strings.TrimSpace(line + " " + body))
 }
 
@@ -48,6 +51,9 @@ func newOrder(key, body string) *http.Request {
 	r.Header.Set("Idempotency-Key", key)
 	return r
 }
+
+// user stands for a key function that returns the user that your authentication has verified.
+var user = httplock.Named("user", func(*http.Request) (string, error) { return "ada", nil })
 
 // showKey is a handler that shows the key it runs under.
 var showKey = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -73,9 +79,10 @@ func ExampleByParam() {
 }
 
 func ExampleBy() {
-	byTenant := func(r *http.Request) (string, error) {
-		return "tenant:" + r.Header.Get("X-Tenant"), nil
-	}
+	// Named escapes the value, and rejects an empty one.
+	byTenant := httplock.Named("tenant", func(r *http.Request) (string, error) {
+		return r.Header.Get("X-Tenant"), nil // as set by your gateway, not by the client
+	})
 	mux := http.NewServeMux()
 	mux.Handle("POST /import", httplock.By(byTenant, httplock.WithLocker(locks))(showKey))
 	r1 := httptest.NewRequest(http.MethodPost, "/import", nil)
@@ -106,22 +113,25 @@ func ExampleQuery() {
 	// 400 The request has no usable key
 }
 
+// Join a key that clients choose with the user.
 func ExampleHeader() {
+	submission := httplock.Join(user, httplock.Header("Idempotency-Key"))
 	mux := http.NewServeMux()
-	mux.Handle("POST /pay", httplock.By(httplock.Header("Idempotency-Key"), httplock.WithLocker(locks))(showKey))
+	mux.Handle("POST /pay", httplock.By(submission, httplock.WithLocker(locks))(showKey))
 	request := httptest.NewRequest(http.MethodPost, "/pay", nil)
 	request.Header.Set("Idempotency-Key", "7f1c")
 	send(mux, request)
-	// Output: 200 Idempotency-Key:7f1c
+	// Output: 200 user\:ada:Idempotency-Key\:7f1c
 }
 
+// Keys are stored as text, so do not use a secret such as a session cookie.
 func ExampleCookie() {
 	mux := http.NewServeMux()
-	mux.Handle("POST /pay", httplock.By(httplock.Cookie("session"), httplock.WithLocker(locks))(showKey))
+	mux.Handle("POST /pay", httplock.By(httplock.Cookie("cart"), httplock.WithLocker(locks))(showKey))
 	request := httptest.NewRequest(http.MethodPost, "/pay", nil)
-	request.AddCookie(&http.Cookie{Name: "session", Value: "s1"})
+	request.AddCookie(&http.Cookie{Name: "cart", Value: "7"})
 	send(mux, request)
-	// Output: 200 session:s1
+	// Output: 200 cart:7
 }
 
 func ExampleForm() {
@@ -149,9 +159,9 @@ func ExampleJSON() {
 
 func ExampleBodyHash() {
 	mux := http.NewServeMux()
-	mux.Handle("POST /events", httplock.By(httplock.BodyHash(), httplock.WithLocker(locks))(showKey))
-	send(mux, httptest.NewRequest(http.MethodPost, "/events", strings.NewReader("abc")))
-	// Output: 200 body:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad
+	mux.Handle("POST /orders", httplock.By(httplock.Join(user, httplock.BodyHash()), httplock.WithLocker(locks))(showKey))
+	send(mux, httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader("abc")))
+	// Output: 200 user\:ada:body\:ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad
 }
 
 func ExampleNamed() {
@@ -192,7 +202,7 @@ func ExampleWithAcquire() {
 }
 
 // A duplicate of a request that has just succeeded is rejected. WithDetached keeps a disconnect
-// from canceling the payment halfway.
+// from canceling the payment halfway. Give such a handler a deadline, because a hung one keeps its key.
 func ExampleWithCooldown() {
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks), httplock.WithCooldown(time.Minute), httplock.WithDetached())(pay))
@@ -200,7 +210,7 @@ func ExampleWithCooldown() {
 	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1001/pay", nil))
 	// Output:
 	// 201
-	// 409 Retry-After 60: The request was completed
+	// 409 Retry-After 60: The request was completed (X-Should-Retry: false)
 }
 
 func ExampleWithReplay() {
@@ -210,7 +220,6 @@ func ExampleWithReplay() {
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprintf(w, "order %d", orders)
 	})
-	user := func(*http.Request) (string, error) { return "ada", nil } // the logged-in user
 	mux := http.NewServeMux()
 	mux.Handle("POST /orders", httplock.By(httplock.Join(user, httplock.Header("Idempotency-Key")), httplock.WithLocker(locks), httplock.WithReplay(24*time.Hour))(create))
 	send(mux, newOrder("8e03", "2 lamps"))
@@ -227,15 +236,17 @@ func ExampleWithMaxReplay() {
 		w.WriteHeader(http.StatusCreated)
 		fmt.Fprint(w, "a secret")
 	})
+	submission := httplock.Join(user, httplock.Header("Idempotency-Key"))
 	mux := http.NewServeMux()
-	mux.Handle("POST /orders", httplock.By(httplock.Header("Idempotency-Key"), httplock.WithLocker(locks), httplock.WithReplay(24*time.Hour), httplock.WithMaxReplay(0))(create))
+	mux.Handle("POST /orders", httplock.By(submission, httplock.WithLocker(locks), httplock.WithReplay(24*time.Hour), httplock.WithMaxReplay(0))(create))
 	send(mux, newOrder("8e04", ""))
 	send(mux, newOrder("8e04", "")) // it does not run again, but its response was not stored
 	// Output:
 	// 201 a secret
-	// 409 The request was completed
+	// 409 The request was completed (X-Should-Retry: false)
 }
 
+// Give such a handler a deadline, because a hung one keeps its key.
 func ExampleWithDetached() {
 	pay := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.Context().Value(client{}).(context.CancelFunc)() // the client hangs up
@@ -251,17 +262,34 @@ func ExampleWithDetached() {
 
 type client struct{}
 
+// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
+// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
 func ExampleWithSuccess() {
-	mux := http.NewServeMux()
-	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks), httplock.WithCooldown(time.Minute),
-		httplock.WithSuccess(func(_ *http.Request, status int) bool {
-			return status == http.StatusCreated || status == http.StatusUnprocessableEntity // the order is declined for good
-		}))(pay))
-	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
-	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	attempts, hasFunds := 0, false
+	buy := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		attempts++
+		if !hasFunds {
+			http.Error(w, fmt.Sprintf("attempt %d: declined", attempts), http.StatusPaymentRequired)
+			return
+		}
+		fmt.Fprintf(w, "attempt %d: paid", attempts)
+	})
+
+	isFinal := func(_ *http.Request, status int) bool {
+		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
+	}
+	service := httplock.Idempotency(user, 24*time.Hour, httplock.WithLocker(locks), httplock.WithSuccess(isFinal))(buy)
+
+	send(service, newOrder("9b01", "2 lamps"))
+	hasFunds = true
+	send(service, newOrder("9b01", "2 lamps")) // a retry, which does not try the card again
+	send(service, newOrder("9b02", "2 lamps")) // a new submission
+	send(service, newOrder("9b02", "2 lamps")) // its retry
 	// Output:
-	// 201
-	// 409 Retry-After 60: The request was completed
+	// 402 attempt 1: declined
+	// 402 attempt 1: declined
+	// 200 attempt 2: paid
+	// 200 attempt 2: paid
 }
 
 func ExampleWithRetryAfter() {
@@ -289,16 +317,31 @@ func ExampleWithMaxBody() {
 	// 413 The body is too large
 }
 
+// A route that returns secrets is exempt, so that its responses are not stored. A skipped request
+// runs without the lock, so never let a client choose to skip it.
 func ExampleWithSkipper() {
+	runs := 0
+	create := func(w http.ResponseWriter, r *http.Request) {
+		runs++
+		fmt.Fprintf(w, "%s: run %d", r.URL.Path, runs)
+	}
 	mux := http.NewServeMux()
-	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks),
-		httplock.WithSkipper(func(r *http.Request) bool { return r.URL.Query().Has("dry-run") }))(pay))
-	defer hold("order:42")()
-	send(mux, httptest.NewRequest(http.MethodPost, "/orders/42/pay?dry-run", nil))
-	send(mux, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
+	mux.HandleFunc("POST /orders", create)
+	mux.HandleFunc("POST /tokens", create)
+
+	skipSecrets := httplock.WithSkipper(func(r *http.Request) bool { return r.URL.Path == "/tokens" })
+	service := httplock.Idempotency(user, 24*time.Hour, httplock.WithLocker(locks), skipSecrets)(mux)
+
+	for _, path := range []string{"/orders", "/orders", "/tokens", "/tokens"} {
+		request := httptest.NewRequest(http.MethodPost, path, nil)
+		request.Header.Set("Idempotency-Key", "5c01"+path)
+		send(service, request)
+	}
 	// Output:
-	// 201
-	// 409 Retry-After 1: The resource is busy
+	// 200 /orders: run 1
+	// 200 /orders: run 1
+	// 200 /tokens: run 2
+	// 200 /tokens: run 3
 }
 
 // Payments are refused while the fallback can lock in this process only.
@@ -309,19 +352,39 @@ func ExampleWithAllowDegraded() {
 	// Output: 201
 }
 
+// A client retries after "busy", but must not after "completed", so the response tells them apart.
 func ExampleWithErrorHandler() {
+	reject := func(w http.ResponseWriter, _ *http.Request, err error) {
+		var refusal *httplock.Refusal
+		if !errors.As(err, &refusal) {
+			w.WriteHeader(http.StatusInternalServerError)
+			return
+		}
+		refusal.Advise(w.Header()) // tells the client whether and when to retry
+
+		text := refusal.Title
+		switch refusal.Type {
+		case httplock.TypeBusy:
+			text = "this order is being paid"
+		case httplock.TypeCompleted:
+			text = "this order has been paid"
+		}
+		http.Error(w, text, refusal.Status)
+	}
+	lock := httplock.ByParam("order", httplock.WithLocker(locks), httplock.WithErrorHandler(reject),
+		httplock.WithCooldown(time.Minute), httplock.WithDetached())
 	mux := http.NewServeMux()
-	mux.Handle("POST /orders/{order}/pay", httplock.ByParam("order", httplock.WithLocker(locks),
-		httplock.WithErrorHandler(func(w http.ResponseWriter, _ *http.Request, err error) {
-			var refusal *httplock.Refusal
-			if errors.As(err, &refusal) {
-				refusal.Advise(w.Header())
-				http.Error(w, "please come back later", refusal.Status)
-			}
-		}))(pay))
-	defer hold("order:42")()
-	send(mux, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
-	// Output: 409 Retry-After 1: please come back later
+	mux.Handle("POST /orders/{order}/pay", lock(pay))
+
+	release := hold("order:1002")
+	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	release()
+	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	send(mux, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	// Output:
+	// 409 Retry-After 1: this order is being paid
+	// 201
+	// 409 Retry-After 60: this order has been paid (X-Should-Retry: false)
 }
 
 func ExampleURLParam() {

@@ -11,9 +11,6 @@ import (
 	"github.com/latchkit/latchkit/httplock"
 )
 
-// user is a key function that returns the authenticated user.
-func user(*http.Request) (string, error) { return "ada", nil }
-
 func ExampleIdempotency() {
 	orders := 0
 	create := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -98,5 +95,5 @@ func ExampleMarkDone() {
 	send(service, newOrder("7a05", "2 lamps"))
 	// Output:
 	// 502
-	// 409 The request was completed
+	// 409 The request was completed (X-Should-Retry: false)
 }

@@ -52,29 +52,32 @@ func ExampleUUID() {
 }
 
 func ExampleJSONHash() {
-	post := orderService(httplock.JSONHash())
+	user := httplock.Named("user", func(*http.Request) (string, error) { return "ada", nil }) // stands for the authenticated user
+	post := orderService(httplock.Join(user, httplock.Param("order"), httplock.JSONHash()))
 	post("/orders/1", `{"a":null,"b":[1,"x"]}`)
 	post("/orders/1", `{ "b": [1, "x"], "a": null }`)
 	// Output:
-	// running under body:8216ad1310bc376d88539303e13b4f5f3ef06d46127dbe34498ca25c70b6c2f5
+	// running under user\:ada:order\:1:body\:8216ad1310bc376d88539303e13b4f5f3ef06d46127dbe34498ca25c70b6c2f5
 	// 200
-	// running under body:8216ad1310bc376d88539303e13b4f5f3ef06d46127dbe34498ca25c70b6c2f5
+	// running under user\:ada:order\:1:body\:8216ad1310bc376d88539303e13b4f5f3ef06d46127dbe34498ca25c70b6c2f5
 	// 200
 }
 
 func ExampleWithFingerprint() {
-	post := orderService(httplock.JSON("submission"),
+	user := httplock.Named("user", func(*http.Request) (string, error) { return "ada", nil }) // stands for the authenticated user
+	post := orderService(httplock.Join(user, httplock.JSON("submission")),
 		httplock.WithReplay(24*time.Hour), httplock.WithFingerprint(httplock.JSONHash()))
 	post("/orders/1", `{"submission":"8e03","amount":5}`)
 	post("/orders/1", `{"amount":5,"submission":"8e03"}`) // a retry, which is replayed
 	post("/orders/1", `{"submission":"8e03","amount":5000}`)
 	// Output:
-	// running under submission:8e03
+	// running under user\:ada:submission\:8e03
 	// 200
 	// 200
 	// 422
 }
 
+// A webhook's event ID needs no user. Verify the sender's signature before the lock.
 func ExampleWithoutFingerprint() {
 	post := orderService(httplock.JSON("event"), httplock.WithReplay(72*time.Hour), httplock.WithoutFingerprint())
 	post("/orders/1", `{"event":"evt_1","attempt":1}`)

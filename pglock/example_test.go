@@ -20,8 +20,8 @@ func ExampleBackend() {
 	}
 	defer locks.Close(context.Background())
 
-	lockOrder := httplock.ByParam("id", httplock.WithLocker(locks))
-	http.Handle("POST /orders/{id}/pay", lockOrder(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	lockOrder := httplock.ByParam("order", httplock.WithLocker(locks))
+	http.Handle("POST /orders/{order}/pay", lockOrder(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusCreated)
 	})))
 	log.Print(http.ListenAndServe("localhost:8080", nil))

@@ -61,7 +61,10 @@ func ExampleFence() {
 		if err := tx.QueryRowContext(ctx, `SELECT pieces FROM stock WHERE sku = 'lamp'`).Scan(&pieces); err != nil {
 			return err
 		}
-		if _, err := tx.ExecContext(ctx, `UPDATE stock SET pieces = $1 WHERE sku = 'lamp'`, max(pieces-1, 0)); err != nil {
+		if pieces == 0 {
+			return errors.New("sold out")
+		}
+		if _, err := tx.ExecContext(ctx, `UPDATE stock SET pieces = $1 WHERE sku = 'lamp'`, pieces-1); err != nil {
 			return err
 		}
 		return tx.Commit()
@@ -124,7 +127,8 @@ func ExampleSubmissionOf() {
 	}
 	defer locks.Close(context.Background())
 
-	key := httplock.Named("submission", httplock.Header("Idempotency-Key"))
+	user := httplock.Named("user", func(*http.Request) (string, error) { return "ada", nil }) // stands for the authenticated user
+	key := httplock.Join(user, httplock.Header("Idempotency-Key"))
 	replay := httplock.By(key, httplock.WithReplay(24*time.Hour), httplock.WithLocker(locks))
 	handler := replay(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		s := sqllock.SubmissionOf(r.Context())
@@ -134,7 +138,7 @@ func ExampleSubmissionOf() {
 	r := httptest.NewRequest(http.MethodPost, "/orders", nil)
 	r.Header.Set("Idempotency-Key", "8e03978e")
 	handler.ServeHTTP(httptest.NewRecorder(), r)
-	// Output: submission:8e03978e 24h0m0s
+	// Output: user\:ada:Idempotency-Key\:8e03978e 24h0m0s
 }
 
 // A unit test calls a handler without its middleware.
@@ -151,11 +155,13 @@ func ExampleWithSubmission() {
 // transact stands for a helper that commits if fn returns nil, and otherwise rolls back.
 var transact func(ctx context.Context, fn func(*sql.Tx) error) error
 
+// A submission creates one order. Paying an existing order also needs Fence, and a check that the
+// order is unpaid.
 func ExampleManaged() {
 	err := transact(ctx, func(tx *sql.Tx) error {
 		in := sqllock.Managed(sqllock.Postgres.Tx(tx))
 		_, err := sqllock.Once(ctx, in, sqllock.SubmissionOf(ctx), func() (id int64, err error) {
-			err = tx.QueryRowContext(ctx, `INSERT INTO payments (order_id) VALUES (42) RETURNING id`).Scan(&id)
+			err = tx.QueryRowContext(ctx, `INSERT INTO orders (cents) VALUES (500) RETURNING id`).Scan(&id)
 			return id, err
 		})
 		return err // transact rolls back

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"connectrpc.com/connect"
@@ -23,6 +24,24 @@ func newLocks(backend core.Backend) *core.Locks {
 		panic(err)
 	}
 	return locks
+}
+
+type userKey struct{}
+
+// user is a key function for the user that authentication has put into the context. A header would
+// let a client name any user.
+var user = connectlock.Named("user", func(ctx context.Context, _ any) (string, error) {
+	id, _ := ctx.Value(userKey{}).(string)
+	return id, nil
+})
+
+// authenticate stands for your authentication. It puts the user of a session into the context.
+func authenticate(next http.Handler) http.Handler {
+	sessions := map[string]string{"Bearer session-of-ada": "ada", "Bearer session-of-bob": "bob"}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		id := sessions[r.Header.Get("Authorization")]
+		next.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), userKey{}, id)))
+	})
 }
 
 // orders is an example service. Its methods take an order's ID, and respond with the key they ran under.
@@ -42,7 +61,7 @@ func serveOrders(lock connect.Interceptor) orders {
 	for _, method := range []string{"/shop.Orders/Pay", "/shop.Orders/Cancel"} {
 		mux.Handle(method, connect.NewUnaryHandler(method, handle, connect.WithInterceptors(lock)))
 	}
-	return orders{httptest.NewServer(mux)}
+	return orders{httptest.NewServer(authenticate(mux))}
 }
 
 // lockedOrders is the example service with locks of its own.
@@ -67,11 +86,12 @@ func (o orders) client(method string, opts ...connect.ClientOption) *connect.Cli
 	return connect.NewClient[wrapperspb.StringValue, wrapperspb.StringValue](o.Client(), o.URL+"/shop.Orders/"+method, opts...)
 }
 
-// call calls a method and prints the result. header has pairs of names and values.
+// call calls a method, by default as ada, and prints the result. header has pairs of names and values.
 func (o orders) call(method, value string, header ...string) {
 	req := connect.NewRequest(wrapperspb.String(value))
+	req.Header().Set("Authorization", "Bearer session-of-ada")
 	for i := 0; i < len(header); i += 2 {
-		req.Header().Add(header[i], header[i+1])
+		req.Header().Set(header[i], header[i+1])
 	}
 
 	resp, err := o.client(method).CallUnary(context.Background(), req)
@@ -129,14 +149,15 @@ func ExampleField() {
 	// ran under value:42
 }
 
+// Join a key that clients choose with the user.
 func ExampleHeader() {
-	key := connectlock.Header("Idempotency-Key")
+	key := connectlock.Join(user, connectlock.Header("Idempotency-Key"))
 	service := serveLocked(key)
 	defer service.Close()
 
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
 	// Output:
-	// ran under idempotency-key:8e03
+	// ran under user\:ada:idempotency-key\:8e03
 }
 
 func ExampleNamed() {
@@ -237,8 +258,9 @@ func ExampleWithCooldown() {
 	// ran under order:42
 }
 
+// The key includes the authenticated user, so that nobody gets another user's response.
 func ExampleWithReplay() {
-	key := connectlock.Header("Idempotency-Key")
+	key := connectlock.Join(user, connectlock.Header("Idempotency-Key"))
 	service := serveLocked(key, connectlock.WithReplay(24*time.Hour),
 		connectlock.WithAcquire(core.WithWait(5*time.Second))) // a retry waits for the first call
 	defer service.Close()
@@ -246,15 +268,17 @@ func ExampleWithReplay() {
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
 	service.call("Pay", "3 lamps", "Idempotency-Key", "8e03")
+	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03", "Authorization", "Bearer session-of-bob")
 	// Output:
-	// ran under idempotency-key:8e03
-	// replayed: ran under idempotency-key:8e03
+	// ran under user\:ada:idempotency-key\:8e03
+	// replayed: ran under user\:ada:idempotency-key\:8e03
 	// invalid_argument: the key belongs to another request
+	// ran under user\:bob:idempotency-key\:8e03
 }
 
 // With 0, a retry is rejected and no response is stored.
 func ExampleWithMaxReplay() {
-	key := connectlock.Header("Idempotency-Key")
+	key := connectlock.Join(user, connectlock.Header("Idempotency-Key"))
 	service := serveLocked(key,
 		connectlock.WithReplay(24*time.Hour), connectlock.WithAcquire(core.WithWait(5*time.Second)),
 		connectlock.WithMaxReplay(0))
@@ -263,13 +287,13 @@ func ExampleWithMaxReplay() {
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
 	// Output:
-	// ran under idempotency-key:8e03
+	// ran under user\:ada:idempotency-key\:8e03
 	// already_exists: the request was completed before
 }
 
 // Retries may differ in anything but the amount.
 func ExampleWithFingerprint() {
-	key := connectlock.Header("Idempotency-Key")
+	key := connectlock.Join(user, connectlock.Header("Idempotency-Key"))
 	service := serveLocked(key,
 		connectlock.WithReplay(24*time.Hour), connectlock.WithAcquire(core.WithWait(5*time.Second)),
 		connectlock.WithFingerprint(connectlock.Header("Amount")))
@@ -279,23 +303,25 @@ func ExampleWithFingerprint() {
 	service.call("Pay", "sent at 12:01", "Idempotency-Key", "8e03", "Amount", "5")
 	service.call("Pay", "sent at 12:02", "Idempotency-Key", "8e03", "Amount", "5000")
 	// Output:
-	// ran under idempotency-key:8e03
-	// replayed: ran under idempotency-key:8e03
+	// ran under user\:ada:idempotency-key\:8e03
+	// replayed: ran under user\:ada:idempotency-key\:8e03
 	// invalid_argument: the key belongs to another request
 }
 
+// An event that is delivered again is a retry, whatever else has changed in it. Its ID needs no user
+// if only its sender may call the method.
 func ExampleWithoutFingerprint() {
-	key := connectlock.Header("Idempotency-Key")
+	key := connectlock.Header("Event-Id")
 	service := serveLocked(key,
 		connectlock.WithReplay(24*time.Hour), connectlock.WithAcquire(core.WithWait(5*time.Second)),
 		connectlock.WithoutFingerprint())
 	defer service.Close()
 
-	service.call("Pay", "first delivery", "Idempotency-Key", "8e03")
-	service.call("Pay", "second delivery", "Idempotency-Key", "8e03")
+	service.call("Pay", "first delivery", "Event-Id", "evt_1")
+	service.call("Pay", "second delivery", "Event-Id", "evt_1")
 	// Output:
-	// ran under idempotency-key:8e03
-	// replayed: ran under idempotency-key:8e03
+	// ran under event-id:evt_1
+	// replayed: ran under event-id:evt_1
 }
 
 // A payment is finished even if its client disconnects, but may not take more than a minute.
@@ -364,24 +390,44 @@ func ExampleWithAllowDegraded() {
 	// ran under order:42
 }
 
-// A declined payment is final, so its repetitions are rejected too.
+// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
+// submission of a unary method. A cooldown or a stream would report the unpaid order as completed.
 func ExampleWithSuccess() {
-	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveLocked(key,
-		connectlock.WithCooldown(time.Minute),
-		connectlock.WithSuccess(func(_ context.Context, _ any, err error) bool {
-			return err == nil || connect.CodeOf(err) == connect.CodeFailedPrecondition
-		}))
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
+	var attempts atomic.Int32
+	buy := func(_ context.Context, req *connect.Request[wrapperspb.StringValue]) (*connect.Response[wrapperspb.StringValue], error) {
+		attempt := attempts.Add(1)
+		if req.Msg.Value == "an expired card" {
+			return nil, connect.NewError(connect.CodeFailedPrecondition, fmt.Errorf("attempt %d: declined", attempt))
+		}
+		return connect.NewResponse(wrapperspb.String(fmt.Sprintf("attempt %d: paid", attempt))), nil
+	}
+
+	isFinal := func(_ context.Context, _ any, err error) bool {
+		return err == nil || connect.CodeOf(err) == connect.CodeFailedPrecondition
+	}
+	submission := connectlock.Join(user, connectlock.Header("Idempotency-Key"))
+	lock := connectlock.NewInterceptor(submission, connectlock.WithLocker(locks),
+		connectlock.WithMethods("/shop.Orders/Create"), // or it would cover streams too
+		connectlock.WithReplay(24*time.Hour), connectlock.WithSuccess(isFinal))
+	handler := connect.NewUnaryHandler("/shop.Orders/Create", buy, connect.WithInterceptors(lock))
+	service := orders{httptest.NewServer(authenticate(handler))}
 	defer service.Close()
 
-	service.call("Pay", "42")
-	service.call("Pay", "42")
+	service.call("Create", "an expired card", "Idempotency-Key", "9b01")
+	service.call("Create", "an expired card", "Idempotency-Key", "9b01") // a retry, which does not try the card again
+	service.call("Create", "a valid card", "Idempotency-Key", "9b02")    // a new submission
+	service.call("Create", "a valid card", "Idempotency-Key", "9b02")    // its retry
 	// Output:
-	// ran under order:42
-	// already_exists: the request was completed before
+	// failed_precondition: attempt 1: declined
+	// failed_precondition: attempt 1: declined
+	// attempt 2: paid
+	// replayed: attempt 2: paid
 }
 
 // A service that holds order 42 calls another that also locks order 42.
+// Use TLS and authentication, and do not let a handler return the callee's rejection unchanged.
 func ExampleNewClientInterceptor() {
 	ctx := context.Background()
 	backend := core.Local()
@@ -411,8 +457,9 @@ func ExampleNewClientInterceptor() {
 // Both ends get the same secret. See NewClientInterceptor for a complete example.
 func ExampleWithOwnerSecret() {
 	secret := connectlock.WithOwnerSecret([]byte("at least 16 bytes, the same on both ends"))
+	order := connectlock.Named("order", connectlock.Field("order.id")) // the key that the caller holds
 
-	_ = connect.WithInterceptors(connectlock.NewInterceptor(connectlock.Field("order.id"), secret)) // callee
-	_ = connect.WithInterceptors(connectlock.NewClientInterceptor(secret))                          // caller
+	_ = connect.WithInterceptors(connectlock.NewInterceptor(order, secret)) // callee
+	_ = connect.WithInterceptors(connectlock.NewClientInterceptor(secret))  // caller
 	// Output:
 }

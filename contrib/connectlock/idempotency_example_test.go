@@ -26,13 +26,14 @@ func payTwice(handler connect.UnaryFunc) {
 }
 
 func ExampleOptional() {
-	service := serveLocked(connectlock.Optional(connectlock.Header("Idempotency-Key")), connectlock.WithReplay(24*time.Hour))
+	submission := connectlock.Join(user, connectlock.Optional(connectlock.Header("Idempotency-Key")))
+	service := serveLocked(submission, connectlock.WithReplay(24*time.Hour))
 	defer service.Close()
 
 	service.call("Pay", "2 lamps", "Idempotency-Key", "8e03")
 	service.call("Pay", "2 lamps")
 	// Output:
-	// ran under idempotency-key:8e03
+	// ran under user\:ada:idempotency-key\:8e03
 	// ran without a lock
 }
 

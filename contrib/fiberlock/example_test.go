@@ -29,7 +29,7 @@ func hold(key string) (release func()) {
 	return func() { _ = lease.Release(context.Background()) }
 }
 
-// send prints the status of the response to r, its Retry-After, and its body or problem title.
+// send prints the status of the response to r, its advice on retries, and its body or problem title.
 func send(app *fiber.App, r *http.Request) {
 	response, err := app.Test(r, fiber.TestConfig{Timeout: time.Minute})
 	if err != nil {
@@ -46,8 +46,21 @@ func send(app *fiber.App, r *http.Request) {
 	if _, title, isProblem := strings.Cut(body, `"title":"`); isProblem {
 		body, _, _ = strings.Cut(title, `"`)
 	}
+	if retry := response.Header.Get("X-Should-Retry"); retry != "" {
+		body = strings.TrimSpace(body) + " (X-Should-Retry: " + retry + ")"
+	}
 	fmt.Println(strings.TrimSpace(line + " " + body))
 }
+
+// newOrder returns a request that creates an order, with the client's idempotency key.
+func newOrder(key, body string) *http.Request {
+	r := httptest.NewRequest(http.MethodPost, "/orders", strings.NewReader(body))
+	r.Header.Set("Idempotency-Key", key)
+	return r
+}
+
+// user stands for a key function that returns the user that your authentication has verified.
+var user = fiberlock.Named("user", func(fiber.Ctx) (string, error) { return "ada", nil })
 
 // showKey is a handler that shows the key it runs under.
 func showKey(c fiber.Ctx) error {
@@ -74,9 +87,10 @@ func Example() {
 }
 
 func ExampleBy() {
-	byTenant := func(c fiber.Ctx) (string, error) {
-		return "tenant:" + c.Get("X-Tenant"), nil
-	}
+	// Named escapes the value, and rejects an empty one.
+	byTenant := fiberlock.Named("tenant", func(c fiber.Ctx) (string, error) {
+		return c.Get("X-Tenant"), nil // as set by your gateway, not by the client
+	})
 	app := fiber.New()
 	app.Post("/import", fiberlock.By(byTenant, fiberlock.WithLocker(locks)), showKey)
 	r1 := httptest.NewRequest(http.MethodPost, "/import", nil)
@@ -85,6 +99,7 @@ func ExampleBy() {
 	// Output: 200 tenant:acme
 }
 
+// Give such a handler a deadline, because a hung one keeps its key.
 func ExampleWithDetached() {
 	shutdown, stop := context.WithCancel(context.Background())
 	defer stop()
@@ -102,33 +117,78 @@ func ExampleWithDetached() {
 	// Output: 200 paid, <nil>
 }
 
-// A declined card is final, so it starts the cooldown too.
+// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
+// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
 func ExampleWithSuccess() {
+	attempts, hasFunds := 0, false
+	buy := func(c fiber.Ctx) error {
+		attempts++
+		if !hasFunds {
+			return fiber.NewError(http.StatusPaymentRequired, fmt.Sprintf("attempt %d: declined", attempts))
+		}
+		return c.SendString(fmt.Sprintf("attempt %d: paid", attempts))
+	}
+
+	isFinal := func(c fiber.Ctx, err error) bool {
+		if err != nil { // the status is not that of the error yet
+			var fiberError *fiber.Error
+			return errors.As(err, &fiberError) && fiberError.Code == http.StatusPaymentRequired
+		}
+		status := c.Response().StatusCode()
+		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
+	}
 	app := fiber.New()
-	app.Post("/orders/:order/pay", fiberlock.ByParam("order", fiberlock.WithLocker(locks), fiberlock.WithCooldown(time.Minute),
-		fiberlock.WithSuccess(func(c fiber.Ctx, err error) bool {
-			return errors.Is(err, fiber.ErrPaymentRequired) || (err == nil && c.Response().StatusCode() == http.StatusCreated)
-		})), func(fiber.Ctx) error { return fiber.ErrPaymentRequired })
+	app.Use(fiberlock.Idempotency(user, 24*time.Hour, fiberlock.WithLocker(locks), fiberlock.WithSuccess(isFinal)))
+	app.Post("/orders", buy)
+
+	send(app, newOrder("9b01", "2 lamps"))
+	hasFunds = true
+	send(app, newOrder("9b01", "2 lamps")) // a retry, which does not try the card again
+	send(app, newOrder("9b02", "2 lamps")) // a new submission
+	send(app, newOrder("9b02", "2 lamps")) // its retry
+	// Output:
+	// 402 attempt 1: declined
+	// 402 attempt 1: declined
+	// 200 attempt 2: paid
+	// 200 attempt 2: paid
+}
+
+// A client retries after "busy", but must not after "completed", so the response tells them apart.
+func ExampleWithErrorHandler() {
+	reject := func(c fiber.Ctx, err error) error {
+		var refusal *httplock.Refusal
+		if !errors.As(err, &refusal) {
+			return err
+		}
+		advice := http.Header{}
+		refusal.Advise(advice) // tells the client whether and when to retry
+		for name := range advice {
+			c.Set(name, advice.Get(name))
+		}
+
+		text := refusal.Title
+		switch refusal.Type {
+		case httplock.TypeBusy:
+			text = "this order is being paid"
+		case httplock.TypeCompleted:
+			text = "this order has been paid"
+		}
+		return fiber.NewError(refusal.Status, text) // for the app's ErrorHandler
+	}
+	lock := fiberlock.ByParam("order", fiberlock.WithLocker(locks), fiberlock.WithErrorHandler(reject),
+		fiberlock.WithCooldown(time.Minute), fiberlock.WithDetached())
+	app := fiber.New()
+	app.Post("/orders/:order/pay", lock, pay)
+
+	release := hold("order:1002")
+	send(app, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
+	release()
 	send(app, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
 	send(app, httptest.NewRequest(http.MethodPost, "/orders/1002/pay", nil))
 	// Output:
-	// 402 Payment Required
-	// 409 Retry-After 60: The request was completed
-}
-
-func ExampleWithErrorHandler() {
-	app := fiber.New()
-	app.Post("/orders/:order/pay", fiberlock.ByParam("order", fiberlock.WithLocker(locks),
-		fiberlock.WithErrorHandler(func(_ fiber.Ctx, err error) error {
-			var refusal *httplock.Refusal
-			if errors.As(err, &refusal) {
-				return fiber.NewError(refusal.Status, "please come back later") // for the app's ErrorHandler
-			}
-			return err
-		})), pay)
-	defer hold("order:42")()
-	send(app, httptest.NewRequest(http.MethodPost, "/orders/42/pay", nil))
-	// Output: 409 please come back later
+	// 409 Retry-After 1: this order is being paid
+	// 201
+	// 409 Retry-After 60: this order has been paid (X-Should-Retry: false)
 }
 
 func ExampleLease() {
