@@ -29,6 +29,9 @@ type MultiLease struct {
 // for each other if each already holds one of the keys, as under a middleware's lock. opts apply to
 // each key, except that [WithWait] limits the total wait.
 //
+// Each key needs its own call of sqllock.Fence, in the order of [MultiLease.Leases], because another
+// order can deadlock. [FromContext] returns only the lease on the last key.
+//
 // The errors are those of [Locks.Acquire]; a [*NotAcquiredError] names the key that was busy. If an
 // earlier lease ends while a later key is awaited, the error is that lease's [ErrLost] or
 // [ErrMaxHold]. An empty list is [ErrInvalidKey]. After an error the leases already taken are
@@ -108,7 +111,8 @@ func (l *Lease) cancelOnEnd(cancel context.CancelCauseFunc) {
 	}
 }
 
-// Leases returns the leases in the order of their keys.
+// Leases returns the leases in the order of their keys. It omits a middleware's key unless that was
+// passed to [AcquireAll] too.
 func (m *MultiLease) Leases() []*Lease {
 	if m == nil {
 		return nil

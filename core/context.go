@@ -64,6 +64,10 @@ func (p *keyProbe) Value(key any) any {
 
 // FromContext returns the innermost lease whose context is ctx or an ancestor of it. The lease may
 // have ended.
+//
+// With two lock middlewares it returns only the inner one's lease, and under [AcquireAll] only the
+// last key's. Each key that protects data needs its own call of sqllock.Fence, in the order of
+// [MultiLease.Leases].
 func FromContext(ctx context.Context) (*Lease, bool) {
 	for s := scopeOf(ctx); s != nil; s = s.outer {
 		if s.lease != nil {

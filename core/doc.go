@@ -38,7 +38,7 @@
 // [Locks.Acquire] takes one key, and fails fast unless [WithWait] is given. The lease has a TTL of
 // 30 s by default, and is renewed every third of that until it is released.
 //
-//   - [Do] runs a function under a lock, and [Once] also stores its result for duplicates.
+//   - [Do] runs a function under a lock, and [Once] also stores a successful result for duplicates.
 //   - [AcquireAll] takes several keys or none.
 //   - [Lead] is leader election.
 //   - [WithShared] gives a read-write lock, [WithLimit] a semaphore, and [WithFair] a fair lock.

@@ -17,6 +17,9 @@ import (
 // fn again. The options are those of [Locks.Acquire]. Do not use [WithShared] or [WithLimit], because
 // every caller that they admit runs fn.
 //
+// If fn's context ends before the work is finished, fn must return ctx.Err(): nil records the work as
+// done.
+//
 // If ctx already holds key, the call is reentrant: fn runs each time and nothing is stored, because
 // only the outermost lease decides how the hold ends.
 //

@@ -10,8 +10,11 @@ import (
 )
 
 // Idempotency returns a middleware for the Idempotency-Key header. The first request with a key runs
-// the handler, and for keep, 5s to 31 days, its retries get the same response. A request without the
-// header passes, and so do GET, HEAD and OPTIONS. Otherwise it is the same as
+// the handler. After a success, its retries get the same response for keep, 5s to 31 days. By default
+// only a 2xx or 303 response is replayed, and after a failure a retry runs again.
+//
+// A request without the header passes, and so do GET, HEAD and OPTIONS. Otherwise the middleware is
+// the same as
 //
 //	By(Join(user, Optional(Header("Idempotency-Key"))), WithReplay(keep))
 //

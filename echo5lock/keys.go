@@ -53,7 +53,12 @@ func JSON(path string) KeyFunc { return web.Keyed(path, onRequest(web.JSON(path)
 // The hash covers neither the path nor the query, and the key has no user, so join the user and the
 // parameters of both. Otherwise the same review of tickets 1 and 2 counts as a duplicate:
 //
-//	By(Join(user, Param("id"), BodyHash()), WithCooldown(10*time.Second))
+//	By(Join(user, Param("id"), BodyHash()), WithCooldown(10*time.Second), WithDetached())
+//
+// [WithDetached] keeps a second click from canceling the first request. Give such a handler
+// [a deadline], because a hung one keeps its key.
+//
+// [a deadline]: https://github.com/latchkit/latchkit/blob/main/docs/echo.md#middleware-order
 func BodyHash() KeyFunc { return web.Keyed("body", onRequest(web.BodyHash)) }
 
 // JSONHash is like [BodyHash] for a JSON body, but ignores member order, white space and string
@@ -79,7 +84,8 @@ func UUID(key KeyFunc) KeyFunc { return web.Canonical(admit.UUID, key) }
 // own function, its whole result is the value.
 func Named(name string, key KeyFunc) KeyFunc { return web.Named(name, key) }
 
-// Join combines several keys into one, which is unambiguous whatever the parts contain. See
+// Join combines several keys into one, which is unambiguous whatever the parts contain. It keeps each
+// part's name, so all callers need the same names in the same order. See
 // [github.com/latchkit/latchkit/core.JoinKey].
 func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
 

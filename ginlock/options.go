@@ -30,6 +30,10 @@ func WithAcquire(opts ...core.Option) Option {
 // failure the next request runs at once. 0 disables it. A success is a 2xx or 303 response, or what
 // [WithSuccess] accepts. A request whose lock was lost starts no cooldown.
 //
+// A cooldown compares only the route and the key, so another user or amount is also rejected as
+// completed. For requests that may repeat, such as partial refunds, use [Idempotency] and a lock
+// without a cooldown.
+//
 // The cooldown belongs to the operation, "METHOD pattern key", and the lock to the resource: after
 // a payment, an order can be cancelled but not paid again. That costs a second key, and so a second
 // round trip. [core.WithWait] applies to each of the two keys, so a request may wait twice as long.
@@ -71,6 +75,9 @@ func WithDetached() Option { return func(m *middleware) { m.Detached = true } }
 // WithSuccess replaces the rule for what counts as a success in [WithCooldown] and [WithReplay]. fn
 // is called after the handlers. It cannot make a success of an inner lock's rejection, or of a
 // handler that wrote nothing after its context ended.
+//
+// Do not accept a failure under a cooldown, because clients take "completed" for a success. The same
+// holds in an RPC stream and under WithMaxReplay(0). Your function must also accept every real success.
 func WithSuccess(fn func(c *gin.Context) bool) Option {
 	admit.RequireFunc("WithSuccess", fn)
 	return func(m *middleware) { m.isSuccess = fn }

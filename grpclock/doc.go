@@ -16,8 +16,8 @@
 // [WithMethods], [PerMethod] or a selector restricts them. Health checks, reflection and channelz
 // run without a lock. Streams need [StreamServerInterceptor].
 //
-// The lock stops concurrent duplicates only. [WithReplay] also replays the first response to a retry,
-// and [WithCooldown] rejects a repetition for a while.
+// The lock stops concurrent duplicates only. After a success, [WithReplay] also replays the response
+// to a retry, and [WithCooldown] rejects a repetition for a while.
 //
 // The handler runs under the lease's context, which ends if the lease is lost. core.FromContext
 // returns the lease. It is released when the handler returns or panics, and not when the client

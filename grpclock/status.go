@@ -28,6 +28,9 @@ const (
 // or joined one. It is for handlers that take a lock themselves. ctx is the context of the call that
 // failed: for work under a lease, pass the lease's context, which shows whether the lease was lost.
 //
+// After the commit, log an error of Release, Extend or another lock, and return the response.
+// Otherwise a retry repeats the work.
+//
 // The status names no key or host, and errors.Is still finds its cause. An outer [WithReplay] never
 // stores it, and it has no pushback trailer. Outages, configuration errors and dropped results are
 // logged at a limited rate.
@@ -36,13 +39,15 @@ const (
 // status. core.ErrClosed gives that reason too, and core.ErrResultDropped gives [ReasonCompleted].
 //
 // core.Do and core.Once report a lost lease even after their function has succeeded. Retry ABORTED
-// only if the work is safe to repeat. Under WithReplay, call [MarkDone] after the commit. If
-// core.WithMaxHold or Close ends their function, only that function's context shows it, so call
-// ErrorOf inside the function too.
+// only if the work is safe to repeat. Under WithReplay, call [MarkDone] inside the function, after
+// the commit; [When a request still runs twice] has its limits. If core.WithMaxHold or Close ends
+// their function, only that function's context shows it, so call ErrorOf inside the function too.
 //
 // ErrorOf returns nil for nil. It does not change an error that is itself a status, such as
 // that of a call to another service which a lost lease has canceled. Other errors, including a
 // context's or your database's, are unchanged, and may name keys or hosts.
+//
+// [When a request still runs twice]: https://github.com/latchkit/latchkit/blob/main/docs/duplicates.md#when-a-request-still-runs-twice
 func ErrorOf(ctx context.Context, err error) error {
 	// errors.As would also find a status that core.Do has joined with the loss of its lease.
 	if _, isStatus := err.(interface{ GRPCStatus() *status.Status }); isStatus {

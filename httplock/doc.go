@@ -13,8 +13,8 @@
 // excludes a cancellation. If the parameter is called "id", as in /users/{id} too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
-// The lock stops concurrent duplicates only. [Idempotency] also replays the first response to a retry
-// with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
+// The lock stops concurrent duplicates only. After a success, [Idempotency] also replays the response
+// to a retry with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
 // [Duplicate submissions].
 //
 // # Placement
@@ -55,14 +55,17 @@
 //
 // # Completed
 //
-// Status 409: the same request has already succeeded. With [WithCooldown], Retry-After is the rest of
-// the cooldown. With [WithReplay] there is no Retry-After: the first response could not be stored,
-// for example because it was too large, and a retry will not get it. The header X-Should-Retry: false
-// stops generated clients that would repeat a 409.
+// Status 409: a request with this key has already succeeded. The header X-Should-Retry: false stops
+// generated clients that would repeat a 409.
+//
+// [WithCooldown] compares only the route and the key, so another user or amount also gets this
+// response. Retry-After is the rest of the cooldown. With [WithReplay] there is no Retry-After: the
+// first response could not be stored, for example because it was too large, and a retry will not get it.
 //
 // # Mismatch
 //
-// Status 422: this key was already used for a different request.
+// Status 422: this key was already used for a different request. Resend the original request
+// unchanged, because it may be running or done. Use a new key only for new work.
 //
 // # Bad key
 //

@@ -97,9 +97,12 @@ func (r *Refusal) MarshalJSON() ([]byte, error) {
 // handlerGuard rejects requests on behalf of handlers. They share it, and so the rate of its log.
 var handlerGuard = admit.Guard{ForHandlers: true}
 
-// RefusalOf returns the response that the middleware would give for err. It is for handlers that use
-// the core API or package sqllock, and ctx is the request's context. It logs outages, programming
-// errors and the errors of custom key functions.
+// RefusalOf returns the response for err, such as 409 for a busy key and 503 for an outage or a lost
+// lease. It is for handlers that use the core API or package sqllock, and ctx is the request's
+// context. It logs outages, programming errors and the errors of custom key functions.
+//
+// [core.Do] and [core.Once] can report a lost lease after their function has committed, so a retry
+// after that 503 can repeat the work. For money, use sqllock.Once.
 //
 // It knows the errors of core and of this package's key functions, and sqllock.ErrMismatch. The error
 // of a custom [KeyFunc] is a 400 if it wraps [core.ErrInvalidKey] or an error of net/http about the

@@ -19,10 +19,10 @@
 // Put the interceptor after recovery and authentication. It locks every method unless [WithMethods]
 // or [PerMethod] restricts it. Health checks and reflection run without a lock.
 //
-// The lock stops concurrent duplicates only. [WithReplay] also replays the first response to a retry,
-// and [WithCooldown] rejects a repetition for a while. With WithReplay, an outer interceptor must
-// read the response with Any, and must not write to the CallInfo while the handler runs, even after
-// its own timeout.
+// The lock stops concurrent duplicates only. After a success, [WithReplay] also replays the response
+// to a retry, and [WithCooldown] rejects a repetition for a while. With WithReplay, an outer
+// interceptor must read the response with Any, and must not write to the CallInfo while the handler
+// runs, even after its own timeout.
 //
 // The handler runs under the lease's context, which ends if the lease is lost. core.FromContext
 // returns the lease. It is released when the handler returns or panics, and not when the client

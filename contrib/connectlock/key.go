@@ -55,7 +55,8 @@ func Int(key KeyFunc) KeyFunc { return framework.Canonical(admit.Int, key) }
 // INVALID_ARGUMENT. It panics if key is a [Join].
 func UUID(key KeyFunc) KeyFunc { return framework.Canonical(admit.UUID, key) }
 
-// Join combines keys into one that is unambiguous whatever they contain. See core.JoinKey.
+// Join combines keys into one that is unambiguous whatever they contain. It keeps each part's name,
+// so all callers need the same names in the same order. See core.JoinKey.
 func Join(keys ...KeyFunc) KeyFunc { return rpc.Join(framework, keys) }
 
 // Optional lets a call run without a lock if the value of key is absent or empty. Your own function

@@ -36,6 +36,10 @@ func WithAcquire(opts ...core.Option) Option { return newOption(rpc.WithAcquire(
 // WithCooldown rejects repetitions of a successful call with ALREADY_EXISTS for d, which may be up to
 // 31 days. Zero disables it. After a failure or a lost lease the next call runs at once.
 //
+// A cooldown compares only the method and the key, so another user or amount also gets
+// ALREADY_EXISTS. For calls that may repeat, such as partial refunds, use [WithReplay] on the
+// submission and a lock without a cooldown.
+//
 // The cooldown applies to the method and the key, while the lock applies to the key alone: after Pay
 // a second Pay is rejected, but Cancel of the same order runs. That takes a second key, and so a
 // second round trip.
@@ -120,6 +124,9 @@ func WithFailOpen() Option { return newOption(rpc.WithFailOpen()) }
 // WithSuccess sets which results count as a success for [WithCooldown] and [WithReplay]. By default
 // only OK does. success receives the handler's response message and error. resp is nil for streams.
 // For a stream that began to send and failed only because it was cut off, err is nil.
+//
+// Do not accept a failure under a cooldown, because clients take ALREADY_EXISTS for a success. The
+// same holds in a stream and under WithMaxReplay(0). Your function must also accept every real success.
 func WithSuccess(success func(ctx context.Context, resp any, err error) bool) Option {
 	return newOption(rpc.WithSuccess(success))
 }

@@ -13,8 +13,8 @@
 // excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
-// The lock stops concurrent duplicates only. [Idempotency] also replays the first response to a retry
-// with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
+// The lock stops concurrent duplicates only. After a success, [Idempotency] also replays the response
+// to a retry with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
 // [Duplicate submissions].
 //
 // Keys and stored responses are the same as in the other HTTP adapters, so a fiber and a gin service

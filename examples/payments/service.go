@@ -94,7 +94,7 @@ func newRouter(locks *core.Locks, pay payFunc) http.Handler {
 	r := gin.New()
 	r.Use(gin.Recovery())
 
-	// On every route, a retry with the same Idempotency-Key gets the first response.
+	// On every route, a retry with the same Idempotency-Key gets the first response after a success.
 	wait := ginlock.WithAcquire(core.WithWait(10 * time.Second))
 	r.Use(ginlock.Idempotency(currentUser, idempotencyWindow, wait, ginlock.WithLocker(locks)))
 

@@ -124,7 +124,8 @@ func service() http.Handler {
 	// left, so that the retry is rejected too. docs/providers.md shows how to survive crashes.
 	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithCooldown(time.Minute), ginlock.WithDetached()), pay)
 
-	// Each Idempotency-Key of a customer creates one order. For a day, a retry gets the first response.
+	// Each Idempotency-Key of a customer creates one order. For a day after a success, a retry gets
+	// the first response.
 	r.POST("/orders", ginlock.By(ginlock.Join(customer, ginlock.Header("Idempotency-Key")),
 		ginlock.WithReplay(24*time.Hour), ginlock.WithAcquire(core.WithWait(10*time.Second))), create)
 	return r

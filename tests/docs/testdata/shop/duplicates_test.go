@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -69,6 +70,42 @@ func TestDuplicates_CooldownAfterDisconnect(t *testing.T) {
 		}
 		send(ctx, r, "/orders/42/pay", "")
 		s.want("the retry", shopRequest{path: "/orders/42/pay"}, http.StatusConflict, 0)
+	})
+}
+
+// A browser cancels the first request at a second click. That click gets busy, so the first must finish.
+func TestDuplicates_CooldownAfterSecondClick(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		s := newStorefront(t)
+		r, user, create, pay := s.r.Use(s.auth), sessionUser, s.handle, s.handle
+		//docs:block docs/duplicates.md user, ginlock.BodyHash()
+		//docs:block docs/duplicates.md /tickets/:id/review
+		//docs:block docs/duplicates.md WithCooldown(time.Minute)
+
+		for _, path := range []string{"/orders", "/tickets/1/review", "/orders/42/pay"} {
+			saved := 0
+			s.respond = func(c *gin.Context) {
+				time.Sleep(400 * time.Millisecond) // a step that takes no context
+				if c.Request.Context().Err() != nil {
+					c.Status(http.StatusInternalServerError) // the transaction has rolled back
+					return
+				}
+				saved++
+				c.Status(http.StatusCreated)
+			}
+
+			click := shopRequest{path: path, user: "7", body: "sku=1"}
+			ctx, disconnect := context.WithCancel(t.Context())
+			var first sync.WaitGroup
+			first.Go(func() { send(ctx, s.r, path, click.body, "User", click.user) })
+			synctest.Wait()
+
+			disconnect()
+			s.want(path+": the second click", click, http.StatusConflict, 0)
+			first.Wait()
+			wantEqual(t, path+": saved submissions", saved, 1)
+			s.want(path+": a third click", click, http.StatusConflict, 0)
+		}
 	})
 }
 

@@ -21,6 +21,24 @@ func TestKeys_Named(t *testing.T) {
 	})
 }
 
+// A job with the page's key excludes the route of ExampleJoin.
+func TestKeys_JoinKey(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		s := newStorefront(t)
+		bySeat := ginlock.Named("seat", ginlock.Join(ginlock.Param("flight"), ginlock.Query("seat")))
+		s.r.POST("/flights/:flight/book", ginlock.By(bySeat), s.handle)
+
+		for flight, seat := range map[string]string{"LH1": "4A", "LH:2": "4:A"} {
+			//docs:block docs/keys.md core.JoinKey("seat"
+
+			release := hold(t, key)
+			s.want("a seat that a job holds", shopRequest{path: "/flights/" + flight + "/book?seat=" + seat}, http.StatusConflict, 0)
+			s.want("another seat", shopRequest{path: "/flights/" + flight + "/book?seat=4B"}, http.StatusCreated, 1)
+			release()
+		}
+	})
+}
+
 // The page warns of this key.
 func TestKeys_ParamInsideOwnFunction(t *testing.T) {
 	withPods(t, func(t *testing.T) {

@@ -133,7 +133,7 @@ func testPaymentsConsumer(t *testing.T, url string) {
 // The first holder does not know that the key is gone, so only the database can refuse it.
 func testPaymentsFence(t *testing.T) {
 	write := func(lease *core.Lease) error {
-		//docs:block docs/fencing.md sqllock.Fence(
+		//docs:block docs/fencing.md db.BeginTx(
 		return nil
 	}
 	rdb := redistest.Start(t).Client()
