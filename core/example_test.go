@@ -149,8 +149,8 @@ func ExampleLocks_Losses() {
 	// Output: order:42 forced true
 }
 
-// The database records the token before each read. If it did so only at the write, both holders would
-// sell the last piece. In a SQL transaction, sqllock.Fence does this.
+// The database records the token before each read, as sqllock.Fence does in a transaction. If it did
+// so only at the write, both holders would sell the last piece.
 func ExampleLease_Fence() {
 	locks, ctx := newLocal(), context.Background()
 

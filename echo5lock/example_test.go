@@ -94,8 +94,9 @@ func ExampleBy() {
 	// Output: 200 tenant:acme
 }
 
-// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
-// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
+// The retry of a declined payment gets the decline again, and a new key pays. Pass the option to
+// Idempotency, and use only one Idempotency on a route. Under a cooldown, the option would report the
+// unpaid order as completed.
 func ExampleWithSuccess() {
 	attempts, hasFunds := 0, false
 	buy := func(c *echo.Context) error {
@@ -107,8 +108,13 @@ func ExampleWithSuccess() {
 	}
 
 	isFinal := func(c *echo.Context, err error) bool {
-		_, status := echo.ResolveResponseStatus(c.Response(), err)
-		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
+		// Behind Gzip, echo can report 200 for a response with a short or empty body, so a handler must
+		// return its failures as errors.
+		response, status := echo.ResolveResponseStatus(c.Response(), err)
+		// A 402 that was written before an error may not be stored. Its retry would get "completed".
+		failedAfterWriting := err != nil && response != nil && response.Committed
+		isDecline := status == http.StatusPaymentRequired && !failedAfterWriting
+		return status/100 == 2 || status == http.StatusSeeOther || isDecline
 	}
 	e := echo.New()
 	e.Use(echo5lock.Idempotency(user, 24*time.Hour, echo5lock.WithLocker(locks), echo5lock.WithSuccess(isFinal)))
@@ -127,6 +133,7 @@ func ExampleWithSuccess() {
 }
 
 // A client retries after "busy", but must not after "completed", so the response tells them apart.
+// Give a detached handler a deadline, because a hung one keeps its key.
 func ExampleWithErrorHandler() {
 	reject := func(c *echo.Context, err error) error {
 		var refusal *httplock.Refusal

@@ -94,8 +94,9 @@ func ExampleBy() {
 	// Output: 200 tenant:acme
 }
 
-// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
-// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
+// The retry of a declined payment gets the decline again, and a new key pays. Pass the option to
+// Idempotency, and use only one Idempotency on a route. Under a cooldown, the option would report the
+// unpaid order as completed.
 func ExampleWithSuccess() {
 	attempts, hasFunds := 0, false
 	buy := func(c echo.Context) error {
@@ -112,7 +113,9 @@ func ExampleWithSuccess() {
 			return errors.As(err, &httpError) && httpError.Code == http.StatusPaymentRequired
 		}
 		status := c.Response().Status
-		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
+		// A 402 that was written before an error may not be stored. Its retry would get "completed".
+		isDecline := status == http.StatusPaymentRequired && err == nil
+		return status/100 == 2 || status == http.StatusSeeOther || isDecline
 	}
 	e := echo.New()
 	e.Use(echolock.Idempotency(user, 24*time.Hour, echolock.WithLocker(locks), echolock.WithSuccess(isFinal)))
@@ -131,6 +134,7 @@ func ExampleWithSuccess() {
 }
 
 // A client retries after "busy", but must not after "completed", so the response tells them apart.
+// Give a detached handler a deadline, because a hung one keeps its key.
 func ExampleWithErrorHandler() {
 	reject := func(c echo.Context, err error) error {
 		var refusal *httplock.Refusal

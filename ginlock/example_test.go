@@ -115,7 +115,7 @@ func ExampleQuery() {
 	// 400 The request has no usable key
 }
 
-// Join a key that clients choose with the user.
+// Clients choose this key, so join it with the user.
 func ExampleHeader() {
 	submission := ginlock.Join(user, ginlock.Header("Idempotency-Key"))
 	r := gin.New()
@@ -257,8 +257,9 @@ func ExampleWithDetached() {
 
 type client struct{}
 
-// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
-// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
+// The retry of a declined payment gets the decline again, and a new key pays. Pass the option to
+// Idempotency, and use only one Idempotency on a route. Under a cooldown, the option would report the
+// unpaid order as completed.
 func ExampleWithSuccess() {
 	attempts, hasFunds := 0, false
 	buy := func(c *gin.Context) {
@@ -271,11 +272,14 @@ func ExampleWithSuccess() {
 	}
 
 	isFinal := func(c *gin.Context) bool {
-		if len(c.Errors) > 0 && !c.Writer.Written() { // c.Error alone leaves the status at 200
+		// c.Error alone leaves the status at 200. After it, only a response that was written counts.
+		if len(c.Errors) > 0 && !c.Writer.Written() {
 			return false
 		}
 		status := c.Writer.Status()
-		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
+		// A 402 with an error, as from AbortWithError, may not be stored. Its retry would get "completed".
+		isDecline := status == http.StatusPaymentRequired && len(c.Errors) == 0
+		return status/100 == 2 || status == http.StatusSeeOther || isDecline
 	}
 	r := gin.New()
 	r.Use(ginlock.Idempotency(user, 24*time.Hour, ginlock.WithLocker(locks), ginlock.WithSuccess(isFinal)))
@@ -354,6 +358,7 @@ func ExampleWithAllowDegraded() {
 }
 
 // A client retries after "busy", but must not after "completed", so the response tells them apart.
+// Give a detached handler a deadline, because a hung one keeps its key.
 func ExampleWithErrorHandler() {
 	reject := func(c *gin.Context, err error) {
 		var refusal *httplock.Refusal

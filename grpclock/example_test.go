@@ -181,7 +181,7 @@ func createOrder(ctx context.Context, intercept grpc.UnaryServerInterceptor, han
 	fmt.Println(resp.(*wrapperspb.StringValue).Value)
 }
 
-// Join a key that clients choose with the user, as in the example of WithReplay.
+// Clients choose this key, so join it with the user, as in the example of WithReplay.
 func ExampleMetadata() {
 	ctx := metadata.NewIncomingContext(context.Background(), metadata.Pairs("idempotency-key", "a1"))
 
@@ -239,8 +239,8 @@ func ExampleWithPerMethod() {
 	// lock /shop.Orders/Cancel value:42
 }
 
-// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
-// submission of a unary method. A cooldown or a stream would report the unpaid order as completed.
+// The retry of a declined payment gets the decline again, and a new key pays. Use the option with
+// WithReplay on a unary method. A cooldown or a stream would report the unpaid order as completed.
 func ExampleWithSuccess() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
@@ -327,7 +327,7 @@ func ExampleWithReplay() {
 	}
 	submission := grpclock.Join(user, grpclock.Metadata("idempotency-key"))
 	intercept := grpclock.UnaryServerInterceptor(submission, grpclock.WithLocker(locks),
-		grpclock.WithReplay(24*time.Hour),
+		grpclock.WithMethods("/shop.Orders/Create"), grpclock.WithReplay(24*time.Hour),
 		grpclock.WithAcquire(core.WithWait(5*time.Second))) // a retry waits for the first call
 
 	createOrder(incomingContext("ada", "8e03"), intercept, create, "2 lamps")

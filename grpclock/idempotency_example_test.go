@@ -28,12 +28,14 @@ func payTwice(handler grpc.UnaryHandler, opts ...grpclock.Option) {
 }
 
 func ExampleOptional() {
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Optional(grpclock.Field("value")), grpclock.WithLocker(printKey))
-	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("")) // runs without a lock
-	// Output: lock value:42
+	coupon := grpclock.Optional(grpclock.Named("coupon", grpclock.Field("value")))
+	intercept := grpclock.UnaryServerInterceptor(coupon, grpclock.WithLocker(printKey))
+	callMethod(intercept, "/shop.Orders/Create", wrapperspb.String("SPRING"))
+	callMethod(intercept, "/shop.Orders/Create", wrapperspb.String("")) // without a coupon there is nothing to lock
+	// Output: lock coupon:SPRING
 }
 
+// During an outage requests run without the lock, duplicates included.
 func ExampleWithFailOpen() {
 	redisIsDown := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
 		return nil, core.ErrUnavailable

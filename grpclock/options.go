@@ -37,8 +37,8 @@ func WithAcquire(opts ...core.Option) Option { return newOption(rpc.WithAcquire(
 // 31 days. Zero disables it. After a failure or a lost lease the next call runs at once.
 //
 // A cooldown compares only the method and the key, so another user or amount also gets
-// ALREADY_EXISTS. For calls that may repeat, such as partial refunds, use [WithReplay] on the
-// submission and a lock without a cooldown.
+// ALREADY_EXISTS. For calls that may repeat, such as partial refunds, use [WithReplay] on the user's
+// idempotency key, and a lock without a cooldown.
 //
 // The cooldown applies to the method and the key, while the lock applies to the key alone: after Pay
 // a second Pay is rejected, but Cancel of the same order runs. That takes a second key, and so a

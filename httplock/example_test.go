@@ -113,7 +113,7 @@ func ExampleQuery() {
 	// 400 The request has no usable key
 }
 
-// Join a key that clients choose with the user.
+// Clients choose this key, so join it with the user.
 func ExampleHeader() {
 	submission := httplock.Join(user, httplock.Header("Idempotency-Key"))
 	mux := http.NewServeMux()
@@ -262,8 +262,9 @@ func ExampleWithDetached() {
 
 type client struct{}
 
-// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
-// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
+// The retry of a declined payment gets the decline again, and a new key pays. Pass the option to
+// Idempotency, and use only one Idempotency on a route. Under a cooldown, the option would report the
+// unpaid order as completed.
 func ExampleWithSuccess() {
 	attempts, hasFunds := 0, false
 	buy := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -353,6 +354,7 @@ func ExampleWithAllowDegraded() {
 }
 
 // A client retries after "busy", but must not after "completed", so the response tells them apart.
+// Give a detached handler a deadline, because a hung one keeps its key.
 func ExampleWithErrorHandler() {
 	reject := func(w http.ResponseWriter, _ *http.Request, err error) {
 		var refusal *httplock.Refusal

@@ -39,6 +39,7 @@ func ExampleOptional() {
 	// 201
 }
 
+// During an outage requests run without the lock, duplicates included.
 func ExampleWithFailOpen() {
 	redisIsDown := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
 		return nil, core.ErrUnavailable

@@ -149,7 +149,7 @@ func ExampleField() {
 	// ran under value:42
 }
 
-// Join a key that clients choose with the user.
+// Clients choose this key, so join it with the user.
 func ExampleHeader() {
 	key := connectlock.Join(user, connectlock.Header("Idempotency-Key"))
 	service := serveLocked(key)
@@ -261,7 +261,7 @@ func ExampleWithCooldown() {
 // The key includes the authenticated user, so that nobody gets another user's response.
 func ExampleWithReplay() {
 	key := connectlock.Join(user, connectlock.Header("Idempotency-Key"))
-	service := serveLocked(key, connectlock.WithReplay(24*time.Hour),
+	service := serveLocked(key, connectlock.WithMethods("/shop.Orders/Pay"), connectlock.WithReplay(24*time.Hour),
 		connectlock.WithAcquire(core.WithWait(5*time.Second))) // a retry waits for the first call
 	defer service.Close()
 
@@ -390,8 +390,8 @@ func ExampleWithAllowDegraded() {
 	// ran under order:42
 }
 
-// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
-// submission of a unary method. A cooldown or a stream would report the unpaid order as completed.
+// The retry of a declined payment gets the decline again, and a new key pays. Use the option with
+// WithReplay on a unary method. A cooldown or a stream would report the unpaid order as completed.
 func ExampleWithSuccess() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())

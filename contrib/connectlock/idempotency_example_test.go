@@ -37,6 +37,7 @@ func ExampleOptional() {
 	// ran without a lock
 }
 
+// During an outage requests run without the lock, duplicates included.
 func ExampleWithFailOpen() {
 	redisIsDown := core.LockerFunc(func(context.Context, string, ...core.Option) (*core.Lease, error) {
 		return nil, core.ErrUnavailable

@@ -18,7 +18,7 @@ const ErrorDomain = rpc.ErrorDomain
 // The reasons in the ErrorInfo of a rejection.
 const (
 	ReasonBusy        = rpc.ReasonBusy        // ABORTED: another call holds the key
-	ReasonCompleted   = rpc.ReasonCompleted   // ALREADY_EXISTS: the call has already succeeded
+	ReasonCompleted   = rpc.ReasonCompleted   // ALREADY_EXISTS: a call with this key has succeeded
 	ReasonMismatch    = rpc.ReasonMismatch    // INVALID_ARGUMENT: the key belongs to another request
 	ReasonInvalidKey  = rpc.ReasonInvalidKey  // INVALID_ARGUMENT: the call has no valid key
 	ReasonUnavailable = rpc.ReasonUnavailable // UNAVAILABLE: the backend is unavailable

@@ -117,8 +117,9 @@ func ExampleWithDetached() {
 	// Output: 200 paid, <nil>
 }
 
-// The retry of a declined payment gets the decline again, and a new key pays. Put the option on the
-// route's only Idempotency, never on a cooldown, which would report the unpaid order as completed.
+// The retry of a declined payment gets the decline again, and a new key pays. Pass the option to
+// Idempotency, and use only one Idempotency on a route. Under a cooldown, the option would report the
+// unpaid order as completed.
 func ExampleWithSuccess() {
 	attempts, hasFunds := 0, false
 	buy := func(c fiber.Ctx) error {
@@ -154,6 +155,7 @@ func ExampleWithSuccess() {
 }
 
 // A client retries after "busy", but must not after "completed", so the response tells them apart.
+// Give a detached handler a deadline, because a hung one keeps its key.
 func ExampleWithErrorHandler() {
 	reject := func(c fiber.Ctx, err error) error {
 		var refusal *httplock.Refusal

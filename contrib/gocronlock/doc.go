@@ -19,11 +19,11 @@
 // the leader and runs all jobs.
 //
 // gocron does not tell a job when its lock is lost, for example while the machine is paused. If two
-// runs at once would do harm, also use [core.Do] or [core.Once] under another key than the job's
-// name. Their context ends with the lease.
+// runs at once would do harm, also use [core.Do] under another key than the job's name. Its context
+// ends with the lease.
 //
-// A DurationJob never runs if processes live for less than its interval, so use CronJob then.
-// The [guide to jobs] has more examples.
+// By default a DurationJob never runs if processes live for less than its interval, so use CronJob
+// then. The [guide to jobs] has more examples.
 //
 // [guide to jobs]: https://github.com/latchkit/latchkit/blob/main/docs/jobs.md#gocron
 package gocronlock

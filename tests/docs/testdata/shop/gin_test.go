@@ -97,6 +97,11 @@ func TestGin_WithSuccess(t *testing.T) {
 			s.want(req.key, req, status, 1)
 			s.want(req.key+", retried", req, status, reruns)
 		}
+
+		// This response cannot be stored, so accepting it would report the unpaid order as completed.
+		s.respond = func(c *gin.Context) { _ = c.AbortWithError(http.StatusPaymentRequired, errWork) }
+		s.want("a decline with an error", keyedPost("/cart", "aborted"), http.StatusPaymentRequired, 1)
+		s.want("its retry", keyedPost("/cart", "aborted"), http.StatusPaymentRequired, 1)
 	})
 }
 
