@@ -108,12 +108,17 @@ func ExampleWithSuccess() {
 	}
 
 	isFinal := func(c *echo.Context, err error) bool {
-		// Behind Gzip, echo can report 200 for a response with a short or empty body, so a handler must
-		// return its failures as errors.
+		// Behind Gzip, echo v5 can report 200 for a response with a short or empty body, so a handler
+		// must return its failures as errors.
 		response, status := echo.ResolveResponseStatus(c.Response(), err)
+		isWritten := response != nil && response.Committed
+		if err != nil && !isWritten {
+			var httpError *echo.HTTPError
+			return errors.As(err, &httpError) && httpError.Code == http.StatusPaymentRequired
+		}
+
 		// A 402 that was written before an error may not be stored. Its retry would get "completed".
-		failedAfterWriting := err != nil && response != nil && response.Committed
-		isDecline := status == http.StatusPaymentRequired && !failedAfterWriting
+		isDecline := status == http.StatusPaymentRequired && err == nil
 		return status/100 == 2 || status == http.StatusSeeOther || isDecline
 	}
 	e := echo.New()

@@ -82,8 +82,8 @@ func WithDetached() Option { return func(m *middleware) { m.Detached = true } }
 // Do not accept a failure under a cooldown, because clients take "completed" for a success. The same
 // holds in an RPC stream and under WithMaxReplay(0). Your function must also accept every real success.
 //
-// Behind Gzip, echo can report 200 for a response with a short or empty body, so a handler must
-// return its failures as errors.
+// Behind Gzip, echo v5 can report 200 for a response with a short or empty body, so a handler
+// must return its failures as errors.
 func WithSuccess(fn func(c *echo.Context, err error) bool) Option {
 	admit.RequireFunc("WithSuccess", fn)
 	return func(m *middleware) { m.isSuccess = fn }

@@ -108,11 +108,14 @@ func ExampleWithSuccess() {
 	}
 
 	isFinal := func(c echo.Context, err error) bool {
-		if err != nil && !c.Response().Committed { // the status is not that of the error yet
+		// Behind Gzip, echo v5 can report 200 for a response with a short or empty body, so a handler
+		// must return its failures as errors.
+		status, isWritten := c.Response().Status, c.Response().Committed
+		if err != nil && !isWritten {
 			var httpError *echo.HTTPError
 			return errors.As(err, &httpError) && httpError.Code == http.StatusPaymentRequired
 		}
-		status := c.Response().Status
+
 		// A 402 that was written before an error may not be stored. Its retry would get "completed".
 		isDecline := status == http.StatusPaymentRequired && err == nil
 		return status/100 == 2 || status == http.StatusSeeOther || isDecline

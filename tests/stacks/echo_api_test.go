@@ -10,7 +10,8 @@ import (
 // for echo's own changes.
 func TestEchoAdapters_SameAPI(t *testing.T) {
 	toV5 := strings.NewReplacer("echolock", "echo5lock", "echo/v4", "echo/v5", "echo.Context", "*echo.Context",
-		"status := c.Response().Status", "_, status := echo.ResolveResponseStatus(c.Response(), err)")
+		"status, isWritten := c.Response().Status, c.Response().Committed",
+		"response, status := echo.ResolveResponseStatus(c.Response(), err)\n\t\tisWritten := response != nil && response.Committed")
 	for _, file := range []string{"keys.go", "options.go", "idempotency.go", "marks.go", "example_test.go"} {
 		v4, err := os.ReadFile("../../echolock/" + file)
 		if err != nil {
