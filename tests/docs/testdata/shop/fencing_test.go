@@ -8,6 +8,7 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
+	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // transferCents moves 100 cents, and calls afterRead between reading the balances and writing them.
@@ -63,10 +64,9 @@ func TestFencing_SeveralKeys(t *testing.T) {
 				wantError(t, rdb.FlushAll(ctx).Err(), nil)
 				go func() { second <- transferCents(onPod(ctx, 1), account.shared, account.b, func() {}) }()
 
-				// Go on once the second transfer waits for a row, or has ended, at the latest with ctx.
-				for len(second) == 0 && queryNumber(t, `SELECT count(*) FROM pg_locks WHERE NOT granted`) == 0 {
-					time.Sleep(time.Millisecond)
-				}
+				testwait.Until(t, "the second transfer has ended, or waits for a row", func() bool {
+					return len(second) > 0 || queryNumber(t, `SELECT count(*) FROM pg_locks WHERE NOT granted`) > 0
+				})
 			})
 			wantError(t, err, nil)
 			wantError(t, <-second, nil)
