@@ -125,15 +125,14 @@ func ExampleWithSuccess() {
 	buy := func(c fiber.Ctx) error {
 		attempts++
 		if !hasFunds {
-			return fiber.NewError(http.StatusPaymentRequired, fmt.Sprintf("attempt %d: declined", attempts))
+			return c.Status(http.StatusPaymentRequired).SendString(fmt.Sprintf("attempt %d: declined", attempts))
 		}
 		return c.SendString(fmt.Sprintf("attempt %d: paid", attempts))
 	}
 
 	isFinal := func(c fiber.Ctx, err error) bool {
-		if err != nil { // the status is not that of the error yet
-			var fiberError *fiber.Error
-			return errors.As(err, &fiberError) && fiberError.Code == http.StatusPaymentRequired
+		if err != nil {
+			return false // after a timeout its response is not stored, so a retry would get "completed"
 		}
 		status := c.Response().StatusCode()
 		return status/100 == 2 || status == http.StatusSeeOther || status == http.StatusPaymentRequired
