@@ -20,6 +20,9 @@ func By(key KeyFunc, opts ...Option) echo.MiddlewareFunc {
 
 // ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
 // whose key must name a submission.
+//
+// By default a client that leaves cancels the handler's context, as it does without a lock; see
+// [WithDetached].
 func ByParam(name string, opts ...Option) echo.MiddlewareFunc {
 	m := newMiddleware(Param(name), opts)
 	m.RequireSubmission("echolock", name)

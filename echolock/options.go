@@ -68,8 +68,11 @@ func WithMaxReplay(n int) Option {
 
 // WithDetached lets the handler continue after its client has left. Its writes then succeed, and
 // its context ends only when the lock is lost, after [core.WithMaxHold], at [core.Locks.Close] or at
-// a deadline that the server set. Use it on the outermost lock: once the client has left, the handler
-// no longer learns that an outer lock was lost.
+// a deadline that the server set.
+//
+// Use it on the outermost lock that every request takes: [Idempotency] and [Optional] do not detach
+// a request without a key. Once the client has left, the handler no longer learns that an undetached
+// outer lock was lost.
 func WithDetached() Option { return func(m *middleware) { m.Detached = true } }
 
 // WithSuccess replaces the rule for what counts as a success in [WithCooldown] and [WithReplay]. fn

@@ -22,6 +22,9 @@ func By(key KeyFunc, opts ...Option) gin.HandlerFunc {
 
 // ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
 // whose key must name a submission.
+//
+// By default a client that leaves cancels the handler's context, as it does without a lock; see
+// [WithDetached].
 func ByParam(name string, opts ...Option) gin.HandlerFunc {
 	m := newMiddleware(Param(name), opts)
 	m.RequireSubmission("ginlock", name)

@@ -12,6 +12,9 @@ import (
 
 // UnaryServerInterceptor holds the lock for each call's key while its handler runs. It panics if key
 // is nil.
+//
+// By default a client that leaves cancels the handler's context, as it does without a lock; see
+// [WithDetached].
 func UnaryServerInterceptor(key KeyFunc, opts ...Option) grpc.UnaryServerInterceptor {
 	server := framework.NewServer("UnaryServerInterceptor", key, newSettings(opts))
 

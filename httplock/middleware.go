@@ -18,6 +18,9 @@ func By(key KeyFunc, opts ...Option) func(http.Handler) http.Handler {
 
 // ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
 // whose key must name a submission.
+//
+// By default a client that leaves cancels the handler's context, as it does without a lock; see
+// [WithDetached].
 func ByParam(name string, opts ...Option) func(http.Handler) http.Handler {
 	c := newConfig(Param(name), opts)
 	c.RequireSubmission("httplock", name)

@@ -10,6 +10,9 @@ import (
 
 // NewInterceptor returns an interceptor that holds the lock for each call's key while its handler
 // runs. It locks unary calls and streams, and does nothing on a client. It panics if key is nil.
+//
+// By default a client that leaves cancels the handler's context, as it does without a lock; see
+// [WithDetached].
 func NewInterceptor(key KeyFunc, opts ...Option) connect.Interceptor {
 	return serverInterceptor{framework.NewServer("NewInterceptor", key, newSettings(opts))}
 }

@@ -68,7 +68,11 @@ func WithMaxReplay(n int) Option {
 
 // WithDetached lets the handler continue after an outer middleware has cancelled c.Context();
 // fasthttp itself never does. The handler's context then ends only when the lock is lost, after
-// [core.WithMaxHold], at [core.Locks.Close] or at a deadline. Use it on the outermost lock.
+// [core.WithMaxHold], at [core.Locks.Close] or at a deadline.
+//
+// Use it on the outermost lock that every request takes: [Idempotency] and [Optional] do not detach
+// a request without a key. Once the outer context is cancelled, the handler no longer learns that an
+// undetached outer lock was lost.
 func WithDetached() Option { return func(m *middleware) { m.Detached = true } }
 
 // WithSuccess replaces the rule for what counts as a success in [WithCooldown] and [WithReplay]. fn
