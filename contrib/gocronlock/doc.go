@@ -16,7 +16,8 @@
 // locks is an engine from [core.New], without a fallback. Close it after the scheduler's Shutdown.
 //
 // With a [Locker], each run goes to the machine that asks first. With an [Elector], one machine is
-// the leader and runs all jobs.
+// the leader. It runs only the jobs that it has, so register the same jobs on every machine, and give
+// each service its own key.
 //
 // gocron does not tell a job when its lock is lost, for example while the machine is paused. If two
 // runs at once would do harm, also use [core.Do] under another key than the job's name. Its context

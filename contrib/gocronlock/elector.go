@@ -30,8 +30,11 @@ const (
 // ErrNotLeader is returned by an [Elector] while another machine is the leader, or none is.
 var ErrNotLeader = errors.New("gocronlock: not the leader")
 
-// Elector makes one machine the leader, which runs all jobs of its scheduler. It can be passed to
-// either of two options of gocron. They differ when the leader stops while a job is running:
+// Elector makes one machine the leader. The leader runs only the jobs that it has, so register the
+// same jobs on every machine, and give each service its own key.
+//
+// An Elector can be passed to either of two options of gocron. They differ when the leader stops
+// while a job is running:
 //
 //   - With [gocron.WithDistributedLocker], gocron reports the end of each run. The leader keeps the
 //     key until its last run has returned, and no longer. Prefer this. A job with a locker of its own

@@ -49,7 +49,8 @@ func ExampleNewLocker() {
 	// sync is done elsewhere
 }
 
-// One machine runs all jobs of its scheduler.
+// The leader runs only the jobs that it has, so register the same jobs on every machine, and give
+// each service its own key.
 func ExampleNewElector() {
 	locks, err := core.New(core.Local())
 	if err != nil {
