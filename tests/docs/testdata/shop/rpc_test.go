@@ -22,7 +22,9 @@ import (
 
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/internal/testutil/redistest"
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
+	"github.com/latchkit/latchkit/sqllock"
 )
 
 func TestGRPC_LocksTheOrder(t *testing.T) {
@@ -126,7 +128,7 @@ func TestRPC_Replay(t *testing.T) {
 func TestRPC_HandlersOwnLock(t *testing.T) {
 	startPodsOnRedis(t)
 	accounts := []string{"account:7", "account:3"}
-	transfer := func(ctx context.Context) (*wrapperspb.StringValue, error) {
+	transfer := func(ctx context.Context, _ []*core.Lease) (*wrapperspb.StringValue, error) {
 		if len(metadata.ValueFromIncomingContext(ctx, "lose")) > 0 {
 			if err := locks[0].ForceRelease(t.Context(), "account:7"); err != nil {
 				return nil, err
@@ -149,6 +151,53 @@ func TestRPC_HandlersOwnLock(t *testing.T) {
 	wantEqual(t, "a later transfer", client.pay("42"), codes.OK)
 	wantEqual(t, "a transfer that loses its lease", client.pay("42", "lose", "yes"), codes.Aborted)
 	wantEqual(t, "an account is still held", isHeld(t, "account:3") || isHeld(t, "account:7"), false)
+}
+
+// Redis loses its data while both accounts have a holder, and a transfer then gets their locks.
+func TestRPC_HandlersOwnLockFencesEachKey(t *testing.T) {
+	db = openTestDatabase(t)
+	rdb := redistest.Start(t).Client()
+	startPods(t, core.Redis(rdb))
+
+	accounts := []string{"account:7", "account:3"}
+	transfer := func(ctx context.Context, leases []*core.Lease) (*wrapperspb.StringValue, error) {
+		return wrapperspb.String("receipt"), commitFences(ctx, leases...)
+	}
+	handler := func(ctx context.Context) (*wrapperspb.StringValue, error) {
+		//docs:block docs/rpc.md grpclock.ErrorOf(
+	}
+
+	// With this TTL, no renewal tells the holder that Redis has lost its keys.
+	ctx := t.Context()
+	stale, err := core.AcquireAll(onPod(ctx, 1), locks, accounts, core.WithTTL(time.Hour))
+	wantError(t, err, nil)
+	defer stale.Release(ctx)
+	wantError(t, rdb.FlushAll(ctx).Err(), nil)
+	wantError(t, commitFences(ctx, stale.Leases()...), nil) // only the transfer's tokens can stop this holder
+
+	_, err = handler(ctx)
+	wantError(t, err, nil)
+	for _, lease := range stale.Leases() {
+		if err := commitFences(ctx, lease); !errors.Is(err, core.ErrLost) {
+			t.Errorf("after the transfer, the stale holder of %s got %v from Fence, want ErrLost", lease.Key(), err)
+		}
+	}
+}
+
+// commitFences records the fencing tokens of leases in one transaction.
+func commitFences(ctx context.Context, leases ...*core.Lease) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+
+	for _, lease := range leases {
+		if err := sqllock.Fence(ctx, sqllock.Postgres.Tx(tx), lease); err != nil {
+			return err
+		}
+	}
+	return tx.Commit()
 }
 
 func TestRPC_Streams(t *testing.T) {
