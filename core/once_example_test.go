@@ -11,7 +11,8 @@ import (
 	"github.com/latchkit/latchkit/core"
 )
 
-// One instance builds the report, and all instances get the stored result for a day.
+// One instance builds the report, which is stored for a day. A later call gets the stored result.
+// A concurrent one gets ErrNotAcquired, unless WithWait lets it wait long enough.
 func ExampleOnce() {
 	ctx := context.Background()
 	locks := newLocal()
