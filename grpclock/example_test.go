@@ -77,7 +77,10 @@ func Example() {
 	defer stop()
 
 	order42 := &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}}
-	holder, _ := locks.Acquire(ctx, "order:42") // another request holds order 42
+	holder, err := locks.Acquire(ctx, "order:42") // another request holds order 42
+	if err != nil {
+		panic(err)
+	}
 
 	_, err = client.UnaryCall(ctx, order42)
 	for _, detail := range status.Convert(err).Details() {
@@ -297,23 +300,53 @@ func ExampleWithAcquire() {
 	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
 		grpclock.WithAcquire(core.WithWait(5*time.Second)))
 
-	holder, _ := locks.Acquire(context.Background(), "value:42")
+	holder, err := locks.Acquire(context.Background(), "value:42")
+	if err != nil {
+		panic(err)
+	}
 	time.AfterFunc(10*time.Millisecond, func() { holder.Release(context.Background()) })
 	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
 	fmt.Println("paid")
 	// Output: paid
 }
 
-// A repetition of a successful call is rejected.
+// A client gives up after the charge, and its retry is rejected. Without WithDetached the handler
+// would be canceled, so no cooldown would start and the retry would charge again.
+//
+// Call context.WithTimeout in the handler, because a hung one keeps its key and an outer deadline
+// may be ignored.
 func ExampleWithCooldown() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
-		grpclock.WithCooldown(time.Minute))
+	key := grpclock.Named("order", grpclock.Field("value"))
+	intercept := grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(locks),
+		grpclock.WithCooldown(time.Minute), grpclock.WithDetached())
 
-	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	callMethod(intercept, "/shop.Orders/Pay", wrapperspb.String("42"))
-	// Output: rpc error: code = AlreadyExists desc = the request was completed before
+	call, giveUp := context.WithCancel(context.Background())
+	defer giveUp()
+	pay := func(ctx context.Context, _ any) (any, error) {
+		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+
+		lease, _ := core.FromContext(ctx)
+		fmt.Println("charged", lease.Key())
+		giveUp() // stands for the client's timeout
+
+		if err := ctx.Err(); err != nil { // stands for saving the payment
+			return nil, err
+		}
+		return wrapperspb.String("paid"), nil
+	}
+
+	info := &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"}
+	_, err := intercept(call, wrapperspb.String("42"), info, pay)
+	fmt.Println("handler:", err)
+	_, err = intercept(context.Background(), wrapperspb.String("42"), info, pay)
+	fmt.Println("retry:", err)
+	// Output:
+	// charged order:42
+	// handler: <nil>
+	// retry: rpc error: code = AlreadyExists desc = the request was completed before
 }
 
 // The key includes the authenticated user, so that nobody gets another user's response.
@@ -365,10 +398,13 @@ func ExampleWithRetryAfter() {
 	client, stop := serveExample(grpc.NewServer(grpc.UnaryInterceptor(intercept)))
 	defer stop()
 
-	holder, _ := locks.Acquire(context.Background(), "payload.body:42") // another request holds it
+	holder, err := locks.Acquire(context.Background(), "payload.body:42") // another request holds it
+	if err != nil {
+		panic(err)
+	}
 	defer holder.Release(context.Background())
 	var trailer metadata.MD
-	_, err := client.UnaryCall(context.Background(), &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}},
+	_, err = client.UnaryCall(context.Background(), &testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte("42")}},
 		grpc.Trailer(&trailer))
 	pushback, _ := strconv.Atoi(trailer["grpc-retry-pushback-ms"][0])
 	fmt.Println(status.Code(err), pushback >= 5000 && pushback <= 7500)

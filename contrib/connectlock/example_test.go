@@ -114,7 +114,10 @@ func Example() {
 	service := serveOrders(connectlock.NewInterceptor(key, connectlock.WithLocker(locks)))
 	defer service.Close()
 
-	other, _ := locks.Acquire(ctx, "order:42") // another request holds order 42
+	other, err := locks.Acquire(ctx, "order:42") // another request holds order 42
+	if err != nil {
+		panic(err)
+	}
 	service.call("Pay", "42")
 
 	other.Release(ctx)
@@ -237,25 +240,53 @@ func ExampleWithAcquire() {
 	service := serveLocked(key, connectlock.WithAcquire(core.WithWait(5*time.Second)))
 	defer service.Close()
 
-	other, _ := service.locks.Acquire(context.Background(), "order:42")
+	other, err := service.locks.Acquire(context.Background(), "order:42")
+	if err != nil {
+		panic(err)
+	}
 	time.AfterFunc(10*time.Millisecond, func() { other.Release(context.Background()) })
 	service.call("Pay", "42")
 	// Output:
 	// ran under order:42
 }
 
+// A client gives up after the charge, and its retry is rejected. Without WithDetached the handler
+// would be canceled, so no cooldown would start and the retry would charge again.
+//
+// Call context.WithTimeout in the handler, because a hung one keeps its key and an outer deadline
+// may be ignored.
 func ExampleWithCooldown() {
+	locks := newLocks(core.Local())
+	defer locks.Close(context.Background())
 	key := connectlock.Named("order", connectlock.Field("value"))
-	service := serveLocked(key, connectlock.WithCooldown(time.Minute))
-	defer service.Close()
+	lock := connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithCooldown(time.Minute), connectlock.WithDetached())
 
-	service.call("Pay", "42")
-	service.call("Pay", "42")
-	service.call("Cancel", "42")
+	call, giveUp := context.WithCancel(context.Background())
+	defer giveUp()
+	pay := func(ctx context.Context, _ connect.AnyRequest) (connect.AnyResponse, error) {
+		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+		defer cancel()
+
+		lease, _ := core.FromContext(ctx)
+		fmt.Println("charged", lease.Key())
+		giveUp() // stands for the client's timeout
+
+		if err := ctx.Err(); err != nil { // stands for saving the payment
+			return nil, err
+		}
+		return connect.NewResponse(wrapperspb.String("paid")), nil
+	}
+
+	handle := lock.WrapUnary(pay) // as connect.WithInterceptors(lock) does
+	_, err := handle(call, connect.NewRequest(wrapperspb.String("42")))
+	fmt.Println("handler:", err)
+	_, err = handle(context.Background(), connect.NewRequest(wrapperspb.String("42")))
+	fmt.Println("retry:", err)
 	// Output:
-	// ran under order:42
-	// already_exists: the request was completed before
-	// ran under order:42
+	// charged order:42
+	// handler: <nil>
+	// retry: already_exists: the request was completed before
 }
 
 // The key includes the authenticated user, so that nobody gets another user's response.
@@ -342,9 +373,12 @@ func ExampleWithRetryAfter() {
 	service := serveLocked(key, connectlock.WithRetryAfter(5*time.Second))
 	defer service.Close()
 
-	other, _ := service.locks.Acquire(context.Background(), "order:42")
+	other, err := service.locks.Acquire(context.Background(), "order:42")
+	if err != nil {
+		panic(err)
+	}
 	defer other.Release(context.Background())
-	_, err := service.client("Pay").CallUnary(context.Background(), connect.NewRequest(wrapperspb.String("42")))
+	_, err = service.client("Pay").CallUnary(context.Background(), connect.NewRequest(wrapperspb.String("42")))
 
 	var rejection *connect.Error
 	if errors.As(err, &rejection) {

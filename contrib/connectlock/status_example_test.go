@@ -27,7 +27,10 @@ func ExampleErrorOf() {
 		return connectlock.ErrorOf(both.Context(), err) // this context shows a lost lease
 	}
 
-	other, _ := locks.Acquire(ctx, "account:7") // another call holds account 7
+	other, err := locks.Acquire(ctx, "account:7") // another call holds account 7
+	if err != nil {
+		panic(err)
+	}
 	fmt.Println(transfer(ctx, "account:3", "account:7"))
 
 	other.Release(ctx)
