@@ -31,7 +31,11 @@ func ExampleAcquireAll() {
 // Work under Context, which is canceled as soon as any of the leases ends.
 func ExampleMultiLease_Context() {
 	locks, ctx := newLocal(), context.Background()
-	both, _ := core.AcquireAll(ctx, locks, []string{"account:3", "account:7"})
+	both, err := core.AcquireAll(ctx, locks, []string{"account:3", "account:7"})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	locks.ForceRelease(ctx, "account:7")
 	<-both.Context().Done()
 	fmt.Println(errors.Is(context.Cause(both.Context()), core.ErrLost))

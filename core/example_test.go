@@ -46,7 +46,11 @@ func ExampleRedis() {
 	ctx := context.Background()
 	defer locks.Close(ctx)
 	lease, err := locks.Acquire(ctx, "order:42")
-	fmt.Println(lease.Backend(), err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(lease.Backend())
 	fmt.Println(lease.Release(ctx), rdb.Exists(ctx, "shop:lock:order:42").Val())
 }
 
@@ -65,38 +69,58 @@ func ExampleDo() {
 
 func ExampleLocks_Acquire() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "sku:7")
+	lease, err := locks.Acquire(ctx, "sku:7")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 
-	_, err := locks.Acquire(ctx, "sku:7") // fails fast by default
+	_, err = locks.Acquire(ctx, "sku:7") // fails fast by default
 	var busy *core.NotAcquiredError
 	fmt.Println(errors.As(err, &busy), busy.Key, busy.RetryAfter > 0)
 
 	time.AfterFunc(10*time.Millisecond, func() { lease.Release(ctx) })
 	next, err := locks.Acquire(ctx, "sku:7", core.WithWait(time.Minute))
-	fmt.Println(err, next.Fence() > lease.Fence())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(next.Fence() > lease.Fence())
 	next.Release(ctx)
 	// Output:
 	// true sku:7 true
-	// <nil> true
+	// true
 }
 
 func ExampleLocks_Acquire_reentry() {
 	locks, ctx := newLocal(), context.Background()
-	outer, _ := locks.Acquire(ctx, "order:42")
+	outer, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	inner, err := locks.Acquire(outer.Context(), "order:42") // under the lease's context: reentrant
-	fmt.Println(err, inner.Fence() == outer.Fence())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(inner.Fence() == outer.Fence())
 	fmt.Println(inner.Release(ctx), outer.Release(ctx))
 	// Output:
-	// <nil> true
+	// true
 	// <nil> <nil>
 }
 
 func ExampleLocks_Close() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "order:42")
+	lease, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	context.AfterFunc(lease.Context(), func() { lease.Release(ctx) }) // the holder finishes when its context ends
 	fmt.Println(locks.Close(ctx))
-	_, err := locks.Acquire(ctx, "order:42")
+	_, err = locks.Acquire(ctx, "order:42")
 	fmt.Println(err)
 	// Output:
 	// <nil>
@@ -105,7 +129,11 @@ func ExampleLocks_Close() {
 
 func ExampleLocks_Inspect() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "order:42", core.WithLabel("checkout-7"))
+	lease, err := locks.Acquire(ctx, "order:42", core.WithLabel("checkout-7"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	info, _ := locks.Inspect(ctx, "order:42")
 	fmt.Println(info.Held, info.Kind, info.Holders[0].Label, info.Holders[0].Fence == lease.Fence())
 	// Output: true exclusive checkout-7 true
@@ -113,7 +141,11 @@ func ExampleLocks_Inspect() {
 
 func ExampleLocks_ForceRelease() {
 	locks, ctx := newLocal(), context.Background()
-	stuck, _ := locks.Acquire(ctx, "order:42")
+	stuck, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	fmt.Println(locks.ForceRelease(ctx, "order:42"))
 	<-stuck.Context().Done()
 	fmt.Println(errors.Is(context.Cause(stuck.Context()), core.ErrLost))
@@ -124,10 +156,18 @@ func ExampleLocks_ForceRelease() {
 
 func ExampleLocks_Waiting() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "order:42")
+	lease, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	served := make(chan error)
 	go func() {
-		next, _ := locks.Acquire(ctx, "order:42", core.WithWait(time.Minute))
+		next, err := locks.Acquire(ctx, "order:42", core.WithWait(time.Minute))
+		if err != nil {
+			served <- err
+			return
+		}
 		served <- next.Release(ctx)
 	}()
 	for len(locks.Waiting()) == 0 {
@@ -135,13 +175,18 @@ func ExampleLocks_Waiting() {
 	}
 	fmt.Println(locks.Waiting()[0].Key, locks.Waiting()[0].Count)
 	lease.Release(ctx)
-	<-served
-	// Output: order:42 1
+	fmt.Println(<-served)
+	// Output:
+	// order:42 1
+	// <nil>
 }
 
 func ExampleLocks_Losses() {
 	locks, ctx := newLocal(), context.Background()
-	locks.Acquire(ctx, "order:42")
+	if _, err := locks.Acquire(ctx, "order:42"); err != nil {
+		fmt.Println(err)
+		return
+	}
 	locks.ForceRelease(ctx, "order:42")
 	for _, lost := range locks.Losses() {
 		fmt.Println(lost.Key, lost.Reason, lost.Age() < time.Minute)
@@ -171,9 +216,17 @@ func ExampleLease_Fence() {
 		return true
 	}
 
-	paused, _ := locks.Acquire(ctx, "sku:lamp", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
+	paused, err := locks.Acquire(ctx, "sku:lamp", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	fmt.Println(read(paused))
-	next, _ := locks.Acquire(ctx, "sku:lamp", core.WithWait(time.Minute)) // the first has expired
+	next, err := locks.Acquire(ctx, "sku:lamp", core.WithWait(time.Minute)) // the first has expired
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	fmt.Println(read(next))
 
 	fmt.Println("the paused holder sells it:", write(paused, 0))
@@ -187,16 +240,24 @@ func ExampleLease_Fence() {
 
 func ExampleLease_Extend() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "report", core.WithTTL(time.Second), core.WithoutRenewal())
+	lease, err := locks.Acquire(ctx, "report", core.WithTTL(time.Second), core.WithoutRenewal())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	fmt.Println(lease.Extend(ctx, time.Minute), lease.Remaining() > 30*time.Second)
 	// Output: <nil> true
 }
 
 func ExampleLease_ReleaseAfter() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "order:42")
+	lease, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	lease.ReleaseAfter(ctx, time.Minute) // duplicates are rejected for a minute
-	_, err := locks.Acquire(ctx, "order:42")
+	_, err = locks.Acquire(ctx, "order:42")
 	var busy *core.NotAcquiredError
 	fmt.Println(errors.As(err, &busy), busy.Completed)
 	// Output: true true
@@ -206,8 +267,12 @@ func ExampleSetDefault() {
 	core.SetDefault(newLocal())
 	defer core.SetDefault(nil)
 	lease, err := core.Default().Acquire(context.Background(), "order:42")
-	fmt.Println(lease.Key(), err)
-	// Output: order:42 <nil>
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(lease.Key())
+	// Output: order:42
 }
 
 func ExampleLockerFunc() {
@@ -238,8 +303,14 @@ func newLocal() *core.Locks {
 
 func ExampleLocks_Leases() {
 	locks, ctx := newLocal(), context.Background()
-	locks.Acquire(ctx, "order:42", core.WithLabel("checkout"))
-	locks.Acquire(ctx, "catalogue", core.WithShared())
+	if _, err := locks.Acquire(ctx, "order:42", core.WithLabel("checkout")); err != nil {
+		fmt.Println(err)
+		return
+	}
+	if _, err := locks.Acquire(ctx, "catalogue", core.WithShared()); err != nil {
+		fmt.Println(err)
+		return
+	}
 	for _, held := range locks.Leases() {
 		fmt.Println(held.Key, held.Kind, held.Renewed, held.Age() < time.Minute)
 	}
@@ -253,7 +324,11 @@ func ExampleLease_Kind() {
 	locks, _ := core.New(core.Local())
 	defer locks.Close(ctx)
 
-	lease, _ := locks.Acquire(ctx, "catalog", core.WithShared())
+	lease, err := locks.Acquire(ctx, "catalog", core.WithShared())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer lease.Release(ctx)
 	fmt.Println(lease.Kind())
 	// Output: shared

@@ -15,7 +15,11 @@ func ExampleContextWithOwner() {
 	shop, _ := core.New(backend)
 	stock, _ := core.New(backend)          // another process
 	secret := []byte("known to both ends") // 16 bytes or more
-	order, _ := shop.Acquire(ctx, "order:42")
+	order, err := shop.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	token, err := order.Export(secret, time.Minute)
 	if err != nil {
 		fmt.Println(err)
@@ -24,14 +28,18 @@ func ExampleContextWithOwner() {
 
 	incoming := core.ContextWithOwner(ctx, secret, token)
 	joined, err := stock.Acquire(incoming, "order:42") // joins the hold instead of waiting for it
-	fmt.Println(err, joined.Fence() == order.Fence())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(joined.Fence() == order.Fence())
 
 	order.Release(ctx)
 	_, err = shop.Acquire(ctx, "order:42")
 	fmt.Println("still held by the callee:", errors.Is(err, core.ErrNotAcquired))
 	fmt.Println(joined.Release(ctx))
 	// Output:
-	// <nil> true
+	// true
 	// still held by the callee: true
 	// <nil>
 }

@@ -18,13 +18,17 @@ func ExampleNew() {
 	ctx := context.Background()
 	defer locks.Close(ctx)
 	lease, err := locks.Acquire(ctx, "order:42")
-	fmt.Println(err, lease.Remaining() <= 10*time.Second)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(lease.Remaining() <= 10*time.Second)
 	lease.Release(ctx)
 
 	_, err = core.New(core.Local(), core.WithTTL(48*time.Hour))
 	fmt.Println(err)
 	// Output:
-	// <nil> true
+	// true
 	// latchkit: invalid option: WithTTL(48h0m0s): must be between 10ms and 24h
 }
 
@@ -37,14 +41,22 @@ func ExampleLocal() {
 	ctx := context.Background()
 	defer locks.Close(ctx)
 	lease, err := locks.Acquire(ctx, "order:42")
-	fmt.Println(lease.Key(), lease.Backend(), err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(lease.Key(), lease.Backend())
 	lease.Release(ctx)
-	// Output: order:42 local <nil>
+	// Output: order:42 local
 }
 
 func ExampleWithTTL() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "order:42", core.WithTTL(5*time.Second))
+	lease, err := locks.Acquire(ctx, "order:42", core.WithTTL(5*time.Second))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer lease.Release(ctx)
 	fmt.Println("a crash of this process blocks the key for less than 5 s:", lease.Remaining() < 5*time.Second)
 	// Output: a crash of this process blocks the key for less than 5 s: true
@@ -52,9 +64,13 @@ func ExampleWithTTL() {
 
 func ExampleWithWait() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "sku:7")
+	lease, err := locks.Acquire(ctx, "sku:7")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer lease.Release(ctx)
-	_, err := locks.Acquire(ctx, "sku:7", core.WithWait(20*time.Millisecond))
+	_, err = locks.Acquire(ctx, "sku:7", core.WithWait(20*time.Millisecond))
 	fmt.Println("timed out:", errors.Is(err, core.ErrNotAcquired))
 
 	limited, cancel := context.WithTimeout(ctx, 300*time.Millisecond)
@@ -68,7 +84,11 @@ func ExampleWithWait() {
 
 func ExampleWithoutRenewal() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "newsletter", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
+	lease, err := locks.Acquire(ctx, "newsletter", core.WithTTL(300*time.Millisecond), core.WithoutRenewal())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	<-lease.Context().Done() // it has ended with its TTL
 	fmt.Println(errors.Is(context.Cause(lease.Context()), core.ErrLost))
 	// Output: true
@@ -79,17 +99,30 @@ func ExampleWithPrefix() {
 	shop, _ := core.New(backend, core.WithPrefix("shop:lock:"))
 	billing, _ := core.New(backend, core.WithPrefix("billing:lock:"))
 	ctx := context.Background()
-	a, _ := shop.Acquire(ctx, "order:42")
+	a, err := shop.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer a.Release(ctx)
+
 	b, err := billing.Acquire(ctx, "order:42")
-	fmt.Println("two locks:", err == nil)
-	a.Release(ctx)
-	b.Release(ctx)
-	// Output: two locks: true
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer b.Release(ctx)
+	fmt.Println("two locks:", a.Key(), b.Key())
+	// Output: two locks: order:42 order:42
 }
 
 func ExampleWithLabel() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "order:42", core.WithLabel("checkout in rack 7"))
+	lease, err := locks.Acquire(ctx, "order:42", core.WithLabel("checkout in rack 7"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer lease.Release(ctx)
 	info, _ := locks.Inspect(ctx, "order:42")
 	fmt.Println(info.Holders[0].Label)
@@ -120,7 +153,11 @@ func ExampleFromContext() {
 		fmt.Println(ok, lease.Key(), lease.Fence() > 0)
 	}
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "order:42")
+	lease, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer lease.Release(ctx)
 	save(lease.Context())
 	// Output: true order:42 true
@@ -131,20 +168,28 @@ func ExampleDefault() {
 	core.SetDefault(newLocal())
 	defer core.SetDefault(nil)
 	lease, err := core.Default().Acquire(context.Background(), "order:42")
-	fmt.Println(lease.Key(), err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(lease.Key())
 	// Output:
 	// <nil>
-	// order:42 <nil>
+	// order:42
 }
 
 func ExampleNotAcquiredError_mismatch() {
 	locks, ctx := newLocal(), context.Background()
 	key := core.JoinKey("submission", "ada", "8e03") // the authenticated user and the client's key
-	lease, _ := locks.Acquire(ctx, key, core.WithFingerprint("pay 5"))
+	lease, err := locks.Acquire(ctx, key, core.WithFingerprint("pay 5"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	defer lease.Release(ctx)
 
 	var busy *core.NotAcquiredError
-	_, err := locks.Acquire(ctx, key, core.WithFingerprint("pay 5000"))
+	_, err = locks.Acquire(ctx, key, core.WithFingerprint("pay 5000"))
 	fmt.Println(errors.As(err, &busy) && busy.Mismatch)
 	// Output: true
 }
@@ -160,9 +205,13 @@ func ExampleWithAsyncRelease() {
 
 	for range 2 {
 		lease, err := locks.Acquire(ctx, "order:42")
-		fmt.Println(err, lease.Release(ctx)) // Release does not wait for the backend
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Println(lease.Release(ctx)) // Release does not wait for the backend
 	}
 	// Output:
-	// <nil> <nil>
-	// <nil> <nil>
+	// <nil>
+	// <nil>
 }

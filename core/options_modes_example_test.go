@@ -11,18 +11,30 @@ import (
 
 func ExampleWithShared() {
 	locks, ctx := newLocal(), context.Background()
-	one, _ := locks.Acquire(ctx, "catalogue", core.WithShared())
-	two, _ := locks.Acquire(ctx, "catalogue", core.WithShared()) // readers share the key
-	_, err := locks.Acquire(ctx, "catalogue")                    // a writer is refused
+	one, err := locks.Acquire(ctx, "catalogue", core.WithShared())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	two, err := locks.Acquire(ctx, "catalogue", core.WithShared()) // readers share the key
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	_, err = locks.Acquire(ctx, "catalogue") // a writer is refused
 	fmt.Println(errors.Is(err, core.ErrNotAcquired))
 
 	one.Release(ctx)
 	two.Release(ctx)
 	writer, err := locks.Acquire(ctx, "catalogue")
-	fmt.Println(writer.Key(), err)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(writer.Key())
 	// Output:
 	// true
-	// catalogue <nil>
+	// catalogue
 }
 
 // At most three exports run at a time, on all machines.
@@ -44,10 +56,18 @@ func ExampleWithFair() {
 	one, _ := core.New(backend) // two processes
 	two, _ := core.New(backend)
 	ctx := context.Background()
-	holder, _ := one.Acquire(ctx, "till", core.WithFair())
+	holder, err := one.Acquire(ctx, "till", core.WithFair())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	served := make(chan string)
 	queue := func(l core.Locker, name string) {
-		lease, _ := l.Acquire(ctx, "till", core.WithFair(), core.WithWait(core.Forever))
+		lease, err := l.Acquire(ctx, "till", core.WithFair(), core.WithWait(core.Forever))
+		if err != nil {
+			served <- err.Error()
+			return
+		}
 		served <- name
 		lease.Release(ctx)
 	}
@@ -66,7 +86,11 @@ func ExampleWithFair() {
 
 func ExampleWithMaxHold() {
 	locks, ctx := newLocal(), context.Background()
-	lease, _ := locks.Acquire(ctx, "report", core.WithMaxHold(20*time.Millisecond))
+	lease, err := locks.Acquire(ctx, "report", core.WithMaxHold(20*time.Millisecond))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	<-lease.Context().Done() // the work should stop; the key is held until Release
 	fmt.Println(errors.Is(context.Cause(lease.Context()), core.ErrMaxHold), lease.Release(ctx))
 	// Output: true <nil>

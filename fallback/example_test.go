@@ -153,12 +153,15 @@ func acquireTwice(opt fallback.Option) {
 	wait := time.Minute // the first caller waits for the breaker to open
 	for _, who := range []string{"first", "second"} {
 		lease, err := locks.Acquire(ctx, "order:42", core.WithWait(wait))
-		wait = 0
 		if errors.Is(err, core.ErrNotAcquired) {
 			err = core.ErrNotAcquired
 		}
 		fmt.Printf("%s: %v\n", who, err)
+		if err != nil {
+			return
+		}
 		defer lease.Release(ctx)
+		wait = 0
 	}
 }
 

@@ -456,7 +456,10 @@ func ExampleRefusal_Advise() {
 func ExampleDebugHandler() {
 	admin := func(h http.Handler) http.Handler { return h } // stands for your authentication
 	locks, _ := core.New(core.Local())
-	lease, _ := locks.Acquire(context.Background(), "order:42")
+	lease, err := locks.Acquire(context.Background(), "order:42")
+	if err != nil {
+		panic(err)
+	}
 	defer lease.Release(context.Background())
 	mux := http.NewServeMux()
 	mux.Handle("GET /debug/locks", admin(httplock.DebugHandler(locks)))
@@ -470,7 +473,10 @@ func ExampleDebugHandler() {
 
 func ExampleWithDebugKeys() {
 	locks, _ := core.New(core.Local())
-	lease, _ := locks.Acquire(context.Background(), "patient:jane.doe")
+	lease, err := locks.Acquire(context.Background(), "patient:jane.doe")
+	if err != nil {
+		panic(err)
+	}
 	defer lease.Release(context.Background())
 	handler := httplock.DebugHandler(locks, httplock.WithDebugKeys(func(key string) string {
 		class, _, _ := strings.Cut(key, ":")

@@ -25,7 +25,11 @@ func ExampleSubscriber() {
 	locks, _ := core.New(backend)
 	defer locks.Close(ctx)
 
-	lease, _ := locks.Acquire(ctx, "order:42")
+	lease, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	backend.notify(driver.Lost{
 		Key:    driver.Key{Name: "order:42"},
 		Owner:  lease.Owner(),

@@ -2,6 +2,7 @@ package otellock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -43,8 +44,12 @@ func ExampleWithKeyAttribute() {
 	locks, _ := core.New(core.Local(), core.WithTracer(tracer))
 	defer locks.Close(context.Background())
 
-	lease, _ := locks.Acquire(context.Background(), "order:42")
-	locks.Acquire(context.Background(), "order:42") // refused
+	lease, err := locks.Acquire(context.Background(), "order:42")
+	if err != nil {
+		panic(err)
+	}
+	_, err = locks.Acquire(context.Background(), "order:42")
+	fmt.Println("refused:", errors.Is(err, core.ErrNotAcquired))
 	lease.Release(context.Background())
 
 	for _, s := range spans.Ended() {
@@ -55,6 +60,7 @@ func ExampleWithKeyAttribute() {
 		fmt.Println(s.Name(), key.AsString(), team.AsString(), outcome.AsString())
 	}
 	// Output:
+	// refused: true
 	// lock.acquire order:42 shop acquired
 	// lock.acquire order:42 shop contended
 	// lock.release order:42 shop
@@ -70,7 +76,10 @@ func ExampleWithName() {
 	locks, _ := core.New(core.Local(), core.WithTracer(tracer))
 	defer locks.Close(context.Background())
 	for i := range 3 {
-		lease, _ := locks.Acquire(context.Background(), fmt.Sprint("order:", i))
+		lease, err := locks.Acquire(context.Background(), fmt.Sprint("order:", i))
+		if err != nil {
+			panic(err)
+		}
 		defer lease.Release(context.Background())
 	}
 
@@ -101,7 +110,10 @@ func ExampleWithFilter() {
 	locks, _ := core.New(core.Local(), core.WithTracer(tracer))
 	defer locks.Close(context.Background())
 	for _, key := range []string{"counter:1", "order:42"} {
-		lease, _ := locks.Acquire(context.Background(), key)
+		lease, err := locks.Acquire(context.Background(), key)
+		if err != nil {
+			panic(err)
+		}
 		lease.Release(context.Background())
 	}
 	fmt.Println(len(spans.Ended()), "spans")
@@ -118,11 +130,17 @@ func ExampleWithHolderLink() {
 	defer here.Close(context.Background())
 	defer there.Close(context.Background())
 
-	lease, _ := here.Acquire(context.Background(), "order:42")
-	there.Acquire(context.Background(), "order:42")
+	lease, err := here.Acquire(context.Background(), "order:42")
+	if err != nil {
+		panic(err)
+	}
+	_, err = there.Acquire(context.Background(), "order:42")
+	fmt.Println("refused:", errors.Is(err, core.ErrNotAcquired))
 	lease.Release(context.Background())
 
 	holder, refused := spans.Ended()[0], spans.Ended()[1]
-	fmt.Println(refused.Links()[0].SpanContext.SpanID() == holder.SpanContext().SpanID())
-	// Output: true
+	fmt.Println("linked:", refused.Links()[0].SpanContext.SpanID() == holder.SpanContext().SpanID())
+	// Output:
+	// refused: true
+	// linked: true
 }
