@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -104,7 +105,9 @@ func (w *waiter) run(key string, opts []Option) (*Lease, error) {
 	if key == "" {
 		return nil, errEmptyKey
 	}
-	w.Key.Name, w.arrived = key, time.Now()
+
+	// The key outlives this call, and the caller may reuse its memory.
+	w.Key.Name, w.arrived = strings.Clone(key), time.Now()
 
 	w.traceAcquireStart()
 	lease, err := w.acquire()

@@ -18,7 +18,7 @@ import (
 func (locks *Locks) Inspect(ctx context.Context, key string) (Info, error) {
 	fullKey, inspector, err := locks.inspectorFor(key)
 	if err != nil {
-		return Info{Key: key}, err
+		return Info{Key: fullKey.Name}, err
 	}
 
 	info, err := await(ctx, func(ctx context.Context) (info Info, err error) {
@@ -26,7 +26,7 @@ func (locks *Locks) Inspect(ctx context.Context, key string) (Info, error) {
 		locks.guard.Call("Backend.Inspect", func() { info, err = inspector.Inspect(ctx, fullKey) })
 		return info, err
 	})
-	info.Key, info.Backend = key, locks.backendName
+	info.Key, info.Backend = fullKey.Name, locks.backendName
 	if err != nil {
 		return info, keyError("inspect", key, err)
 	}
@@ -115,8 +115,10 @@ func (h *hold) verifyAfterForce() {
 	_ = h.extend(context.Background(), h.TTL, driver.ReasonForced) // extend records the loss
 }
 
+// inspectorFor returns the backend's form of key, and its Inspector. It copies key, because a call of
+// the backend goes on after its caller's context has ended.
 func (locks *Locks) inspectorFor(key string) (driver.Key, driver.Inspector, error) {
-	fullKey := driver.Key{Prefix: locks.settings.Key.Prefix, Name: key}
+	fullKey := driver.Key{Prefix: locks.settings.Key.Prefix, Name: strings.Clone(key)}
 	if key == "" {
 		return fullKey, nil, errEmptyKey
 	}

@@ -9,6 +9,11 @@ import "strings"
 // The middlewares also escape braces, so an id that has them gives another key there, and the
 // two locks do not exclude each other.
 func JoinKey(parts ...string) string {
+	if len(parts) == 1 {
+		// Replace and Join may return the part itself, whose memory the caller may reuse.
+		return strings.Clone(joinEscape.Replace(parts[0]))
+	}
+
 	escaped := make([]string, len(parts))
 	for i, part := range parts {
 		escaped[i] = joinEscape.Replace(part)

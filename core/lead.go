@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/latchkit/latchkit/internal/usercode"
@@ -54,7 +55,7 @@ const (
 func Lead(ctx context.Context, l Locker, key string, fn func(ctx context.Context) error, opts ...Option) error {
 	c := &candidate{
 		locker:          l,
-		key:             key,
+		key:             strings.Clone(key), // a logger may keep it
 		work:            fn,
 		campaignBackoff: leadBackoff{min: minCampaignBackoff, max: maxCampaignBackoff},
 		restartBackoff:  leadBackoff{min: minRestartBackoff, max: maxRestartBackoff},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"strings"
 	"time"
 
 	"github.com/latchkit/latchkit/core/driver"
@@ -51,7 +52,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 	lease, err := orNoLocker(l).Acquire(ctx, key, opts...)
 	if result := storedResult(err); result != nil {
 		if value, err = jsonvalue.Decode[T](result); err != nil {
-			err = &valueError{key, "its stored value is unusable", err}
+			err = newValueError(key, "its stored value is unusable", err)
 		}
 		return value, err
 	}
@@ -67,7 +68,7 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 
 		var result []byte
 		if result, value, err = encodeResult(value, MaxResult); err != nil {
-			err = &valueError{key, "its value is not stored", err}
+			err = newValueError(key, "its value is not stored", err)
 		}
 
 		// If the backend is unavailable, the engine keeps trying to store the result.
@@ -84,6 +85,10 @@ func Once[T any](ctx context.Context, l Locker, key string, keep time.Duration, 
 type valueError struct {
 	key, problem string
 	cause        error
+}
+
+func newValueError(key, problem string, cause error) error {
+	return &valueError{strings.Clone(key), problem, cause}
 }
 
 func (e *valueError) Error() string {

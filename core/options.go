@@ -49,6 +49,9 @@ const (
 // Option configures an Acquire. Options passed to [New] are the defaults for every Acquire.
 type Option func(*settings)
 
+// An option copies its string when it is created, not when it is applied, because the caller may
+// keep the Option and reuse the string's memory.
+
 type settings struct {
 	// Hold has the settings that are passed to the backend, including the prefix in Key.
 	driver.Hold
@@ -169,6 +172,7 @@ func WithLimit(n int) Option {
 // as part of a complete {tag}; otherwise Redis Cluster would put a lock and its wait queue in
 // different slots.
 func WithPrefix(prefix string) Option {
+	prefix = strings.Clone(prefix)
 	return func(s *settings) {
 		require(s, !strings.Contains(prefix, driver.ReservedPrefix), "WithPrefix", strconv.Quote(prefix), "a string without "+driver.ReservedPrefix)
 		_, tag, tagged := strings.Cut(prefix, "{")
@@ -194,6 +198,7 @@ func WithReplicas(n int, timeout time.Duration) Option {
 // WithLabel names the holder for people who inspect the key. The label has at most 128 bytes and
 // must not contain secrets. The default is host/pid.
 func WithLabel(label string) Option {
+	label = strings.Clone(label)
 	return func(s *settings) {
 		require(s, len(label) <= maxLabel, "WithLabel", len(label), "at most 128 bytes")
 		s.Label = label
@@ -206,12 +211,16 @@ func WithLabel(label string) Option {
 //
 // The default is none, also for [Do], [Once] and [Lead]. A middleware names its locks after its key
 // function, which overrides a name that was passed to [New].
-func WithName(name string) Option { return func(s *settings) { s.name = name } }
+func WithName(name string) Option {
+	name = strings.Clone(name)
+	return func(s *settings) { s.name = name }
+}
 
 // WithFingerprint identifies the work, for example by a hash of the request, in at most 128 bytes.
 // A caller that finds the key held or completed under a different fingerprint fails at once, with
 // Mismatch set in its [NotAcquiredError] and without the stored result.
 func WithFingerprint(fingerprint string) Option {
+	fingerprint = strings.Clone(fingerprint)
 	return func(s *settings) {
 		require(s, len(fingerprint) <= maxFingerprint, "WithFingerprint", len(fingerprint), "at most 128 bytes")
 		s.Fingerprint = fingerprint
