@@ -13,7 +13,7 @@ const (
 	// are then repeated without end.
 	writeBackSlots = 64
 	// bytesPerSlot makes a large result take several slots. pglock sends few of those in a statement,
-	// and grants no lock while others wait.
+	// so a request's release would wait long behind them, and no lock is granted while it does.
 	bytesPerSlot = 8 << 10
 	// writeBackTimeout is how long a completion waits for its slots.
 	writeBackTimeout = time.Second

@@ -16,12 +16,14 @@ type session struct {
 	ctx      context.Context
 	queue    *queue
 	lane     lane
+	isLate   bool // it is a release with [driver.After.Late]
 	deadline time.Time
 }
 
 // call waits for a statement to serve one call. Its errors are those of package driver.
 func (s session) call(k *kind, args arguments, result []byte) (reply, error) {
-	return s.queue.do(&call{ctx: s.ctx, lane: s.lane, kind: k, arguments: args, result: result}, s.deadline)
+	c := &call{ctx: s.ctx, lane: s.lane, isLate: s.isLate, kind: k, arguments: args, result: result}
+	return s.queue.do(c, s.deadline)
 }
 
 // argumentsOf returns the arguments that the calls for a hold have in common.
@@ -102,6 +104,7 @@ func (s session) extend(h driver.Hold, beside string) (driver.Grant, error) {
 }
 
 func (s session) release(h driver.Hold, after driver.After) error {
+	s.isLate = after.Late // also for the calls of completeLate
 	h.TTL = after.Keep
 	args := argumentsOf(h)
 	args.Parked = h.Parked

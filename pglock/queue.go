@@ -46,6 +46,7 @@ const (
 type call struct {
 	ctx       context.Context // has the caller's values, such as its trace, and is never canceled
 	lane      lane
+	isLate    bool // it is part of a release with [driver.After.Late]
 	kind      *kind
 	arguments arguments
 	result    []byte
@@ -57,6 +58,13 @@ type call struct {
 	err   error
 }
 
+// holdsUpGrants reports whether no lock is granted while c waits. Every grant needs a release, so an
+// overload would otherwise cost the responses of finished work instead of new requests.
+//
+// A late completion is exempt. The engine repeats it until it is stored, and the write-back after an
+// outage can keep the lane full for minutes.
+func (c *call) holdsUpGrants() bool { return c.lane == releaseLane && !c.isLate }
+
 // queue holds the calls that wait for a connection of one pool.
 //
 // Invariant, whenever mu is free: if a lane is ready, a worker will look at it, because one is
@@ -66,6 +74,7 @@ type queue struct {
 
 	mu         sync.Mutex
 	waiting    [laneCount]list.List // of *call, oldest first
+	holdingUp  int                  // the waiting calls that hold up grants
 	running    [laneCount]int       // statements that have neither ended nor timed out
 	workers    int
 	connecting int       // the workers that have no connection yet
@@ -79,7 +88,7 @@ type queue struct {
 func (q *queue) do(c *call, deadline time.Time) (reply, error) {
 	c.done = make(chan struct{})
 	q.mu.Lock()
-	c.place = q.waiting[c.lane].PushBack(c)
+	q.addLocked(c)
 	q.startWorkerLocked()
 	q.mu.Unlock()
 
@@ -132,9 +141,19 @@ func (q *queue) giveUp(c *call, isFinal bool) error {
 	return err
 }
 
+func (q *queue) addLocked(c *call) {
+	c.place = q.waiting[c.lane].PushBack(c)
+	if c.holdsUpGrants() {
+		q.holdingUp++
+	}
+}
+
 func (q *queue) removeLocked(c *call) {
 	q.waiting[c.lane].Remove(c.place)
 	c.place = nil
+	if c.holdsUpGrants() {
+		q.holdingUp--
+	}
 }
 
 // isInUseLocked reports whether any statement is running.
@@ -148,10 +167,8 @@ func (q *queue) nextLocked() *call {
 		case oldest == nil:
 		case q.running[l] < maxLaneStatements:
 			return oldest.Value.(*call)
-		case l == releaseLane:
-			// No lock is granted while a release waits. Every grant needs a release, so an overload
-			// would otherwise cost the responses of finished work instead of new requests.
-			return nil
+		case l == releaseLane && q.holdingUp > 0:
+			return nil // the release may be anywhere in the lane, also behind late completions
 		}
 	}
 	return nil

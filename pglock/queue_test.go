@@ -16,9 +16,13 @@ import (
 // push adds a call for each key, without starting a worker.
 func (q *queue) push(l lane, k *kind, resultSize int, keys ...string) {
 	for _, key := range keys {
-		c := &call{lane: l, kind: k, arguments: arguments{Key: key}, result: make([]byte, resultSize)}
-		c.place = q.waiting[l].PushBack(c)
+		q.addLocked(&call{lane: l, kind: k, arguments: arguments{Key: key}, result: make([]byte, resultSize)})
 	}
+}
+
+// pushLate adds one call of a late completion, without starting a worker.
+func (q *queue) pushLate(k *kind, key string) {
+	q.addLocked(&call{lane: releaseLane, isLate: true, kind: k, arguments: arguments{Key: key}})
 }
 
 // wantBatches takes batches until no lane is ready, and compares their keys.
@@ -52,6 +56,37 @@ func TestQueue_NoGrantWhileAReleaseWaits(t *testing.T) {
 	q.push(releaseLane, releaseKind, 0, "release")
 	q.push(renewLane, extendKind, 0, "renew")
 	q.wantBatches(t, "renew")
+
+	q.running[releaseLane]--
+	q.wantBatches(t, "release | grant")
+}
+
+func TestQueue_GrantsDoNotWaitForLateCompletions(t *testing.T) {
+	var q queue
+	q.running[releaseLane] = maxLaneStatements
+	q.pushLate(releaseKind, "first")
+	q.pushLate(extendKind, "second")
+	q.pushLate(claimKind, "third")
+	q.push(acquireLane, claimKind, 0, "grant")
+	q.wantBatches(t, "grant")
+
+	// They still go first when their lane has room, and in their order.
+	q.running[releaseLane] = 0
+	q.push(acquireLane, claimKind, 0, "grant")
+	q.wantBatches(t, "first | second | third | grant")
+}
+
+func TestQueue_NoGrantWhileAReleaseWaitsBehindLateCompletions(t *testing.T) {
+	var q queue
+	q.running[releaseLane] = maxLaneStatements
+	q.pushLate(extendKind, "before")
+	q.push(releaseLane, releaseKind, 0, "release")
+	q.pushLate(claimKind, "after")
+	q.push(acquireLane, claimKind, 0, "grant")
+	q.wantBatches(t, "")
+
+	q.running[releaseLane]--
+	q.wantBatches(t, "before")
 
 	q.running[releaseLane]--
 	q.wantBatches(t, "release | grant")

@@ -79,7 +79,8 @@ func (r recovery) run(t *testing.T) {
 	took, statuses := time.Since(began), stopTraffic()
 	t.Logf("%d completions took %d kB, and were stored in %v; new requests got %v", len(keys), grown>>10, took.Round(time.Second), statuses)
 
-	// pglock serves completions before new locks, so a few requests can wait too long and get 503.
+	// The write-back itself holds up no grant of pglock. A new request's release does while it waits
+	// behind the write-back, so on a slow machine a few requests can wait too long and get 503.
 	served, refused := statuses[http.StatusCreated], statuses[http.StatusServiceUnavailable]
 	if served == 0 || refused > served/20 || len(statuses) > 1+min(refused, 1) {
 		t.Errorf("during the write-back new requests got the statuses %v, want 201, and 503 for one in twenty at most", statuses)
