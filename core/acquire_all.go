@@ -111,8 +111,8 @@ func (l *Lease) cancelOnEnd(cancel context.CancelCauseFunc) {
 	}
 }
 
-// Leases returns the leases in the order of their keys. It omits a middleware's key unless that was
-// passed to [AcquireAll] too.
+// Leases returns the leases in the order of their keys. Pass every key to [AcquireAll], and lock none
+// of them in a middleware.
 func (m *MultiLease) Leases() []*Lease {
 	if m == nil {
 		return nil
