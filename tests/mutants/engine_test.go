@@ -304,6 +304,23 @@ var engineMutants = []mutant{
 		test{pkg: "core", name: "TestTracer_Blocks/Renewed"},
 	},
 
+	// A caller may reuse the memory of its arguments.
+	{
+		"a lease is lost when its caller reuses the memory of the key",
+		[]edit{{"core/acquire.go", "strings.Clone(key)", "strings.TrimPrefix(key, \"\")"}},
+		test{pkg: "core", name: "TestAcquire_CopiesTheKey/lease"},
+	},
+	{
+		"in an outage a fiber handler's Once drops an event, because fiber reuses the memory of the key",
+		[]edit{{"core/acquire.go", "strings.Clone(key)", "strings.TrimPrefix(key, \"\")"}},
+		test{pkg: "tests/stacks", name: "TestFiber_OnceWithAParamInAnOutage"},
+	},
+	{
+		"another request gets the result when a caller reuses the memory of the fingerprint",
+		[]edit{{"core/options.go", "\tfingerprint = strings.Clone(fingerprint)\n", ""}},
+		test{pkg: "core", name: "TestWithFingerprint_CopiesItsArgument"},
+	},
+
 	// The report of a stuck lock.
 	{
 		"the process panics if a long job releases a lost lock during a renewal",

@@ -42,6 +42,16 @@ var fallbackMutants = []mutant{
 		test{pkg: "fallback", name: "TestComplete_ResultKeepsItsFingerprint"},
 	},
 	{
+		"a write-back floods a slow server, because it takes no slots",
+		[]edit{{"fallback/writeback.go", "min(1+size/bytesPerSlot, writeBackSlots)", "0"}},
+		test{pkg: "fallback", name: "TestWriteBack_SlowServer"},
+	},
+	{
+		"a write-back of large results floods the server, because each takes one slot",
+		[]edit{{"fallback/writeback.go", "min(1+size/bytesPerSlot, writeBackSlots)", "1"}},
+		test{pkg: "fallback", name: "TestWriteBack_LargeResults"},
+	},
+	{
 		"a quiet service never falls back",
 		[]edit{{"fallback/options.go", "Settings{Timeout: 2 * time.Second,", "Settings{Interval: 10 * time.Second, Timeout: 2 * time.Second,"}},
 		test{pkg: "fallback", name: "TestBreaker_OpensForQuietService"},

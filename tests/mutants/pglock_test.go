@@ -62,6 +62,26 @@ var pglockMutants = []mutant{
 		test{pkg: "pglock", name: "TestQueue_UnsentCallIsNeverSent"},
 	},
 	{
+		"new requests get 503 during a write-back, because a late completion holds up grants",
+		[]edit{{"pglock/queue.go", " && !c.isLate", ""}},
+		test{pkg: "pglock", name: "TestQueue_GrantsDoNotWaitForLateCompletions"},
+	},
+	{
+		"new requests get 503 during a write-back, because only its first statement counts as late",
+		[]edit{{"pglock/protocol.go", "h.Owner = doneOwner", "h.Owner, s.isLate = doneOwner, false"}},
+		test{pkg: "pglock", name: "TestAcquire_DuringAWriteBack"},
+	},
+	{
+		"an overload costs responses, because every release counts as late",
+		[]edit{{"pglock/protocol.go", "s.isLate = after.Late", "s.isLate = true"}},
+		test{pkg: "pglock", name: "TestAcquire_WaitsOnlyForAnOrdinaryRelease"},
+	},
+	{
+		"an overload costs responses, because a release behind a late completion holds up no grant",
+		[]edit{{"pglock/queue.go", "q.holdingUp > 0", "oldest.Value.(*call).holdsUpGrants()"}},
+		test{pkg: "pglock", name: "TestQueue_NoGrantWhileAReleaseWaitsBehindLateCompletions"},
+	},
+	{
 		"a release succeeds although another owner has taken the key",
 		[]edit{{"pglock/statements.go", "::timestamptz > now()\n\tORDER BY c.key FOR UPDATE OF l", "::timestamptz > now()\n\tORDER BY c.key"}},
 		test{pkg: "tests/pglock", name: "TestRelease_LosesARace/postgres/pgx"},
