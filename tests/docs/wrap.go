@@ -125,7 +125,7 @@ var pagePreludes = map[string]string{
 	"docs/nethttp.md":         "\nvar recovery, gzip, transaction func(http.Handler) http.Handler\nvar userID func(context.Context) string\nvar confirm http.Handler\n",
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
-	"docs/rpc.md":             "\nvar accounts []string\nvar transfer func(context.Context) (*struct{}, error)\n",
+	"docs/rpc.md":             "\nvar accounts []string\nvar transfer func(context.Context, []*core.Lease) (*struct{}, error)\n",
 	"docs/fencing.md":         "\nvar tx *sql.Tx\nvar both *core.MultiLease\n",
 	"docs/fallback.md": `
 var (
