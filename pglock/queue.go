@@ -61,8 +61,8 @@ type call struct {
 // holdsUpGrants reports whether no lock is granted while c waits. Every grant needs a release, so an
 // overload would otherwise cost the responses of finished work instead of new requests.
 //
-// A late completion is exempt. The engine repeats it until it is stored, and the write-back after an
-// outage can keep the lane full for minutes.
+// A release with [driver.After.Late] is exempt. The engine or a fallback repeats it if it fails, and
+// the write-back after an outage can keep the lane full for minutes.
 func (c *call) holdsUpGrants() bool { return c.lane == releaseLane && !c.isLate }
 
 // queue holds the calls that wait for a connection of one pool.
