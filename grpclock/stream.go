@@ -13,6 +13,9 @@ import (
 // StreamServerInterceptor holds the lock for each stream's key until its handler returns. If the key
 // is in the metadata, it locks before the handler runs. Otherwise it locks when the handler receives
 // the first message. See "Streams" in the package documentation. It panics if key is nil.
+//
+// By default a client that leaves cancels the handler's context, as it does without a lock; see
+// [WithDetached].
 func StreamServerInterceptor(key KeyFunc, opts ...Option) grpc.StreamServerInterceptor {
 	server := framework.NewServer("StreamServerInterceptor", key, newSettings(opts))
 
