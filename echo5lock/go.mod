@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.0.0-20270101012107-1c2e5b55da59
+	github.com/latchkit/latchkit v0.0.0-20270101134147-03d4ec997c10
 )
 
 require (

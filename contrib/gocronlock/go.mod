@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../../
 require (
 	github.com/go-co-op/gocron/v2 v2.16.2
 	github.com/google/uuid v1.6.0
-	github.com/latchkit/latchkit v0.0.0-20270101012107-1c2e5b55da59
+	github.com/latchkit/latchkit v0.0.0-20270101134147-03d4ec997c10
 )
 
 require (
