@@ -30,6 +30,19 @@ func newLocks(t testing.TB, b core.Backend, opts ...core.Option) *core.Locks {
 	return locks
 }
 
+// newChildLocks returns the engine of a child process, after it has made a first call to Redis.
+// That call costs far more CPU than later ones. On a busy machine it can time out or outlast a short
+// TTL, so it must not be a call that the test depends on.
+func newChildLocks(t testing.TB, rdb *redis.Client, ttl time.Duration) *core.Locks {
+	t.Helper()
+	locks := newLocks(t, core.Redis(rdb), core.WithTTL(ttl))
+	testwait.Until(t, "Redis replies to the child process", func() bool {
+		_, err := locks.Inspect(t.Context(), "first call")
+		return err == nil
+	})
+	return locks
+}
+
 func acquire(t testing.TB, l core.Locker, key string, opts ...core.Option) *core.Lease {
 	t.Helper()
 	lease, err := l.Acquire(context.Background(), key, opts...)

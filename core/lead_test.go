@@ -291,7 +291,7 @@ func TestLead_ChildProcess(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	locks := newLocks(t, core.Redis(redis.NewClient(&redis.Options{Addr: args[0]})), core.WithTTL(ttl))
+	locks := newChildLocks(t, redis.NewClient(&redis.Options{Addr: args[0]}), ttl)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute) // in case the parent dies
 	defer cancel()
 	fmt.Println(core.Lead(ctx, locks, "job", func(ctx context.Context) error {

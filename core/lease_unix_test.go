@@ -38,6 +38,7 @@ func TestPausedProcess_LosesLease(t *testing.T) {
 	holder.Env = append(os.Environ(), "LATCHKIT_STOPPED="+server.Addr())
 	pipe, err := holder.StdoutPipe()
 	must(t, err)
+	holder.Stderr = holder.Stdout
 	must(t, holder.Start())
 	defer func() {
 		_ = holder.Process.Kill()
@@ -49,6 +50,7 @@ func TestPausedProcess_LosesLease(t *testing.T) {
 			if rest, ok := strings.CutPrefix(output.Text(), prefix); ok {
 				return rest
 			}
+			t.Log("the holder:", output.Text())
 		}
 		t.Fatalf("the process ended before it said %q", prefix)
 		return ""
@@ -86,7 +88,7 @@ func TestChildIsStopped(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute) // in case its parent dies
 	defer cancel()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
-	locks := newLocks(t, core.Redis(rdb), core.WithTTL(time.Second))
+	locks := newChildLocks(t, rdb, time.Second)
 	lease := acquire(t, locks, "k")
 	write := func() string {
 		reply, err := fencedWrite.Run(ctx, rdb, []string{"store"}, lease.Fence()).Text()

@@ -240,7 +240,7 @@ func TestChildTransfers(t *testing.T) {
 	}
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	defer rdb.Close()
-	locks := newLocks(t, core.Redis(rdb), core.WithTTL(3*time.Second))
+	locks := newChildLocks(t, rdb, 3*time.Second)
 
 	if role == "web" {
 		lease := acquire(t, locks, "order:42")
