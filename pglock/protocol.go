@@ -16,13 +16,14 @@ type session struct {
 	ctx      context.Context
 	queue    *queue
 	lane     lane
-	isLate   bool // it is a release with [driver.After.Late]
 	deadline time.Time
+
+	isLateWithoutToken bool // it is a release with [driver.After.Late], whose hold has no fencing token
 }
 
 // call waits for a statement to serve one call. Its errors are those of package driver.
 func (s session) call(k *kind, args arguments, result []byte) (reply, error) {
-	c := &call{ctx: s.ctx, lane: s.lane, isLate: s.isLate, kind: k, arguments: args, result: result}
+	c := &call{ctx: s.ctx, lane: s.lane, isLateWithoutToken: s.isLateWithoutToken, kind: k, arguments: args, result: result}
 	return s.queue.do(c, s.deadline)
 }
 
@@ -104,7 +105,7 @@ func (s session) extend(h driver.Hold, beside string) (driver.Grant, error) {
 }
 
 func (s session) release(h driver.Hold, after driver.After) error {
-	s.isLate = after.Late // also for the calls of completeLate
+	s.isLateWithoutToken = after.Late && h.Fence == 0 // also for the calls of completeLate
 	h.TTL = after.Keep
 	args := argumentsOf(h)
 	args.Parked = h.Parked

@@ -46,10 +46,11 @@ const (
 type call struct {
 	ctx       context.Context // has the caller's values, such as its trace, and is never canceled
 	lane      lane
-	isLate    bool // it is part of a release with [driver.After.Late]
 	kind      *kind
 	arguments arguments
 	result    []byte
+
+	isLateWithoutToken bool // as in its session; see holdsUpGrants
 
 	place *list.Element // in its lane, or nil once it has left; guarded by queue.mu
 
@@ -61,9 +62,11 @@ type call struct {
 // holdsUpGrants reports whether no lock is granted while c waits. Every grant needs a release, so an
 // overload would otherwise cost the responses of finished work instead of new requests.
 //
-// A release with [driver.After.Late] is exempt. The engine or a fallback repeats it if it fails, and
-// the write-back after an outage can keep the lane full for minutes.
-func (c *call) holdsUpGrants() bool { return c.lane == releaseLane && !c.isLate }
+// A late release is exempt if its hold has no fencing token, as when a fallback granted it, because
+// the write-back after an outage can keep the lane full for minutes. One with a token is not exempt.
+// It may repeat a completion that an overload has delayed, and further grants would add to that
+// backlog until its keys expire.
+func (c *call) holdsUpGrants() bool { return c.lane == releaseLane && !c.isLateWithoutToken }
 
 // queue holds the calls that wait for a connection of one pool.
 //
@@ -168,7 +171,7 @@ func (q *queue) nextLocked() *call {
 		case q.running[l] < maxLaneStatements:
 			return oldest.Value.(*call)
 		case l == releaseLane && q.holdingUp > 0:
-			return nil // the release may be anywhere in the lane, also behind late completions
+			return nil // the release may be anywhere in the lane, also behind exempt ones
 		}
 	}
 	return nil

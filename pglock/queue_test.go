@@ -20,9 +20,9 @@ func (q *queue) push(l lane, k *kind, resultSize int, keys ...string) {
 	}
 }
 
-// pushLate adds one call of a late completion, without starting a worker.
+// pushLate adds one call of a late completion that has no fencing token, without starting a worker.
 func (q *queue) pushLate(k *kind, key string) {
-	q.addLocked(&call{lane: releaseLane, isLate: true, kind: k, arguments: arguments{Key: key}})
+	q.addLocked(&call{lane: releaseLane, isLateWithoutToken: true, kind: k, arguments: arguments{Key: key}})
 }
 
 // wantBatches takes batches until no lane is ready, and compares their keys.
@@ -61,7 +61,7 @@ func TestQueue_NoGrantWhileAReleaseWaits(t *testing.T) {
 	q.wantBatches(t, "release | grant")
 }
 
-func TestQueue_GrantsDoNotWaitForLateCompletions(t *testing.T) {
+func TestQueue_GrantsDoNotWaitForLateCompletionsWithoutToken(t *testing.T) {
 	var q queue
 	q.running[releaseLane] = maxLaneStatements
 	q.pushLate(releaseKind, "first")

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -43,30 +44,39 @@ func (freeKeysServer) QueryContext(_ context.Context, statement string, paramete
 	}
 	time.Sleep(statementTime)
 
-	now := time.Now().UnixMicro()
-	columns := map[string][]sqldriver.Value{
-		claimSQL:   {now, now, nil, nil, nil, nil},
-		extendSQL:  {now, nil, false},
-		releaseSQL: {now, nil, false, nil},
+	var fence sqldriver.Value
+	if statement == claimSQL {
+		fence = time.Now().UnixMicro()
 	}
-	return &equalRows{count: len(calls), columns: columns[statement]}, nil
+	reply := replyColumns(statement, fence)
+	return &replyRows{replies: slices.Repeat([][]sqldriver.Value{reply}, len(calls))}, nil
 }
 
-// equalRows gives each call of a statement the same reply.
-type equalRows struct {
-	next, count int
-	columns     []sqldriver.Value // those that follow the call's number
+// replyColumns returns the reply for a key that nobody else holds. fence is nil if the call fails.
+func replyColumns(statement string, fence sqldriver.Value) []sqldriver.Value {
+	now := time.Now().UnixMicro()
+	return map[string][]sqldriver.Value{
+		claimSQL:   {now, fence, nil, nil, nil, nil},
+		extendSQL:  {now, fence, false},
+		releaseSQL: {now, fence, false, nil},
+	}[statement]
 }
 
-func (r *equalRows) Columns() []string { return make([]string, 1+len(r.columns)) }
-func (*equalRows) Close() error        { return nil }
+// replyRows has one row for each call of a statement.
+type replyRows struct {
+	replies [][]sqldriver.Value // the columns that follow the call's number
+	next    int
+}
 
-func (r *equalRows) Next(row []sqldriver.Value) error {
-	if r.next == r.count {
+func (r *replyRows) Columns() []string { return make([]string, 1+len(r.replies[0])) }
+func (*replyRows) Close() error        { return nil }
+
+func (r *replyRows) Next(row []sqldriver.Value) error {
+	if r.next == len(r.replies) {
 		return io.EOF
 	}
 	row[0] = int64(r.next)
-	copy(row[1:], r.columns)
+	copy(row[1:], r.replies[r.next])
 	r.next++
 	return nil
 }
@@ -75,6 +85,7 @@ func newHold(key string) driver.Hold {
 	return driver.Hold{Key: driver.Key{Name: key}, Owner: driver.NewOwner(), TTL: time.Minute, Since: time.Now()}
 }
 
+// writeBack completes a key that a fallback has granted, so its hold has no fencing token.
 func writeBack(t *testing.T, b driver.Backend, key string) {
 	if _, err := b.Release(t.Context(), newHold(key), driver.After{Keep: time.Hour, Late: true}); err != nil {
 		t.Errorf("the late completion of %s failed: %v", key, err)
@@ -121,17 +132,24 @@ func TestAcquire_DuringAWriteBack(t *testing.T) {
 	})
 }
 
-// Late completions fill the lane at 0 to 3 ms, and another waits from 4 ms. The release that arrives
-// behind it is sent when the first statement ends.
-func TestAcquire_WaitsOnlyForAnOrdinaryRelease(t *testing.T) {
+// A write-back fills the lane at 0 to 3 ms, and another of its completions waits from 4 ms. The
+// release that arrives behind it is sent when the first statement ends.
+func TestAcquire_WhileAReleaseWaits(t *testing.T) {
+	const atOnce, afterTheRelease = 6*time.Millisecond + statementTime, 2 * statementTime
 	for name, c := range map[string]struct {
 		after     driver.After
+		fence     int64
 		err       error
 		grantedAt time.Duration
 	}{
-		"release":         {driver.After{}, driver.ErrGone, 2 * statementTime},
-		"completion":      {driver.After{Keep: time.Hour}, driver.ErrGone, 2 * statementTime},
-		"late completion": {driver.After{Keep: time.Hour, Late: true}, nil, 6*time.Millisecond + statementTime},
+		"release":                         {driver.After{}, 7, driver.ErrGone, afterTheRelease},
+		"release without a token":         {driver.After{}, 0, driver.ErrGone, afterTheRelease},
+		"completion":                      {driver.After{Keep: time.Hour}, 7, driver.ErrGone, afterTheRelease},
+		"completion without a token":      {driver.After{Keep: time.Hour}, 0, driver.ErrGone, afterTheRelease},
+		"late release":                    {driver.After{Late: true}, 7, driver.ErrGone, afterTheRelease},
+		"late release without a token":    {driver.After{Late: true}, 0, driver.ErrGone, atOnce},
+		"late completion":                 {driver.After{Keep: time.Hour, Late: true}, 7, nil, afterTheRelease},
+		"late completion without a token": {driver.After{Keep: time.Hour, Late: true}, 0, nil, atOnce},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -146,7 +164,9 @@ func TestAcquire_WaitsOnlyForAnOrdinaryRelease(t *testing.T) {
 					time.Sleep(time.Millisecond)
 				}
 				wg.Go(func() {
-					if _, err := b.Release(t.Context(), newHold("released"), c.after); !errors.Is(err, c.err) {
+					h := newHold("released")
+					h.Fence = c.fence
+					if _, err := b.Release(t.Context(), h, c.after); !errors.Is(err, c.err) {
 						t.Errorf("the release got error %v, want %v", err, c.err)
 					}
 				})

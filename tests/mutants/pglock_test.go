@@ -62,19 +62,29 @@ var pglockMutants = []mutant{
 		test{pkg: "pglock", name: "TestQueue_UnsentCallIsNeverSent"},
 	},
 	{
-		"new requests get 503 during a write-back, because a late completion holds up grants",
-		[]edit{{"pglock/queue.go", " && !c.isLate", ""}},
-		test{pkg: "pglock", name: "TestQueue_GrantsDoNotWaitForLateCompletions"},
+		"new requests get 503 during a write-back, because a late completion without a token holds up grants",
+		[]edit{{"pglock/queue.go", " && !c.isLateWithoutToken", ""}},
+		test{pkg: "pglock", name: "TestQueue_GrantsDoNotWaitForLateCompletionsWithoutToken"},
 	},
 	{
-		"new requests get 503 during a write-back, because only its first statement counts as late",
-		[]edit{{"pglock/protocol.go", "h.Owner = doneOwner", "h.Owner, s.isLate = doneOwner, false"}},
+		"new requests get 503 during a write-back, because only its first statement is exempt",
+		[]edit{{"pglock/protocol.go", "h.Owner = doneOwner", "h.Owner, s.isLateWithoutToken = doneOwner, false"}},
 		test{pkg: "pglock", name: "TestAcquire_DuringAWriteBack"},
 	},
 	{
-		"an overload costs responses, because every release counts as late",
-		[]edit{{"pglock/protocol.go", "s.isLate = after.Late", "s.isLate = true"}},
-		test{pkg: "pglock", name: "TestAcquire_WaitsOnlyForAnOrdinaryRelease"},
+		"an overload costs responses, because every release is exempt",
+		[]edit{{"pglock/protocol.go", "s.isLateWithoutToken = after.Late && h.Fence == 0", "s.isLateWithoutToken = true"}},
+		test{pkg: "pglock", name: "TestAcquire_WhileAReleaseWaits"},
+	},
+	{
+		"an overload costs responses, because a late completion with a token is exempt",
+		[]edit{{"pglock/protocol.go", "after.Late && h.Fence == 0", "after.Late"}},
+		test{pkg: "pglock", name: "TestOverload_StoresEveryResultWithinItsTTL", report: "before their TTL ended"},
+	},
+	{
+		"new requests get 503 although the release that held them up has given up",
+		[]edit{{"pglock/queue.go", "q.removeLocked(c)\n\tq.startWorkerLocked()", "q.removeLocked(c)"}},
+		test{pkg: "pglock", name: "TestAcquire_AfterAReleaseGivesUp"},
 	},
 	{
 		"an overload costs responses, because a release behind a late completion holds up no grant",
