@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  build-tags: [nomsgpack, lint] # the tags of make test; lint leaves out the SQLite driver, which is slow to analyze
+  build-tags: [nomsgpack, lint] # nomsgpack as in make test-race; lint leaves out the SQLite driver, which is slow to analyze
 
 linters:
   default: standard # errcheck, govet, ineffassign, staticcheck, unused

@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// The race detector makes sync.Pool drop items, which multiplies what encoding/json allocates. In CI
-// this test runs under make test-inlined.
+// The race detector makes sync.Pool drop items, which multiplies what encoding/json allocates. So
+// make test runs this test, and make test-race does not.
 func TestKeys_AllocateAFewTimesTheBody(t *testing.T) {
 	for _, c := range costlyBodies {
 		// These leave short-lived garbage in the parsers of the standard library.
