@@ -156,7 +156,7 @@ var refusals = map[admit.Reason]Refusal{
 	admit.Completed: {Status: http.StatusConflict, Type: TypeCompleted,
 		Title: "The request was completed", Detail: "Not long ago, a request for this resource was completed."},
 	admit.Mismatch: {Status: http.StatusUnprocessableEntity, Type: TypeMismatch,
-		Title: "The key belongs to another request", Detail: "A request with this key was different. Send a new one under a key of its own."},
+		Title: "The key belongs to another request", Detail: "This key was used for a different request. Resend the original unchanged. Use a new key only for new work."},
 	admit.BadKey: {Status: http.StatusBadRequest, Type: TypeBadKey,
 		Title: "The request has no usable key"},
 	admit.TooLarge: {Status: http.StatusRequestEntityTooLarge, Type: TypeTooLarge,
