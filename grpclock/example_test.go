@@ -100,8 +100,9 @@ func Example() {
 func ExampleUnaryServerInterceptor() {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), grpclock.WithLocker(locks),
-		grpclock.WithCooldown(time.Minute))
+	key := grpclock.Named("order", grpclock.Field("value"))
+	intercept := grpclock.UnaryServerInterceptor(key, grpclock.WithLocker(locks),
+		grpclock.WithCooldown(time.Minute), grpclock.WithDetached())
 
 	// gRPC does this for each call.
 	info := &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"}
@@ -114,7 +115,7 @@ func ExampleUnaryServerInterceptor() {
 	}
 	fmt.Println(intercept(context.Background(), wrapperspb.String(""), info, pay))
 	// Output:
-	// paid under value:42 <nil>
+	// paid under order:42 <nil>
 	// <nil> rpc error: code = AlreadyExists desc = the request was completed before
 	// <nil> rpc error: code = InvalidArgument desc = field "value" is missing or empty
 }

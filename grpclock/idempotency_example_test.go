@@ -18,8 +18,10 @@ import (
 func payTwice(handler grpc.UnaryHandler, opts ...grpclock.Option) {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-	opts = append([]grpclock.Option{grpclock.WithLocker(locks), grpclock.WithCooldown(time.Minute)}, opts...)
-	intercept := grpclock.UnaryServerInterceptor(grpclock.Field("value"), opts...)
+	key := grpclock.Named("order", grpclock.Field("value"))
+	opts = append([]grpclock.Option{grpclock.WithLocker(locks),
+		grpclock.WithCooldown(time.Minute), grpclock.WithDetached()}, opts...)
+	intercept := grpclock.UnaryServerInterceptor(key, opts...)
 
 	for range 2 {
 		_, err := intercept(context.Background(), wrapperspb.String("42"), &grpc.UnaryServerInfo{FullMethod: "/shop.Orders/Pay"}, handler)

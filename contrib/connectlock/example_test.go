@@ -355,7 +355,8 @@ func ExampleWithoutFingerprint() {
 	// replayed: ran under event-id:evt_1
 }
 
-// A payment is finished even if its client disconnects, but may not take more than a minute.
+// A payment is finished even if its client disconnects, but its context ends after a minute. A
+// handler that ignores its context can then overlap with a retry.
 func ExampleWithDetached() {
 	key := connectlock.Named("order", connectlock.Field("value"))
 	service := serveLocked(key,

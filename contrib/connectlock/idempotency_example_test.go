@@ -17,7 +17,9 @@ import (
 func payTwice(handler connect.UnaryFunc) {
 	locks := newLocks(core.Local())
 	defer locks.Close(context.Background())
-	lock := connectlock.NewInterceptor(connectlock.Field("value"), connectlock.WithLocker(locks), connectlock.WithCooldown(time.Minute))
+	key := connectlock.Named("order", connectlock.Field("value"))
+	lock := connectlock.NewInterceptor(key, connectlock.WithLocker(locks),
+		connectlock.WithCooldown(time.Minute), connectlock.WithDetached())
 
 	for range 2 {
 		_, err := lock.WrapUnary(handler)(context.Background(), connect.NewRequest(wrapperspb.String("42")))
