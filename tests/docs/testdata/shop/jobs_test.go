@@ -77,6 +77,38 @@ func TestJobs_NoOverlap(t *testing.T) {
 	})
 }
 
+func TestJobs_Hourly(t *testing.T) {
+	job := func(ctx context.Context, locks *core.Locks) error {
+		//docs:block docs/jobs.md "import:"+hour
+		return err
+	}
+
+	t.Run("another instance has the run", func(t *testing.T) {
+		withPods(t, func(t *testing.T) {
+			runs := 0
+			work = func(context.Context) error {
+				runs++
+				wantError(t, job(t.Context(), locks[1]), nil) // during the run
+				return nil
+			}
+			wantError(t, job(t.Context(), locks[0]), nil)
+			wantError(t, job(t.Context(), locks[1]), nil)
+			wantEqual(t, "runs in one hour", runs, 1)
+		})
+	})
+
+	t.Run("a lock inside the job is busy", func(t *testing.T) {
+		withPods(t, func(t *testing.T) {
+			release := hold(t, "stock")
+			defer release()
+			work = func(ctx context.Context) error {
+				return core.Do(ctx, locks[0], "stock", func(context.Context) error { return nil })
+			}
+			wantError(t, job(t.Context(), locks[0]), core.ErrNotAcquired)
+		})
+	})
+}
+
 func TestJobs_Lead(t *testing.T) {
 	lead := func(ctx context.Context, locks *core.Locks) error {
 		//docs:block docs/jobs.md core.Lead(ctx, locks, "jobs"
