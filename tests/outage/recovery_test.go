@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -98,14 +99,22 @@ func (r recovery) run(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second) // as in the manual's shutdown
 	defer cancel()
 	must(t, s.locks.Close(ctx))
-	testwait.Until(t, "the memory comes back", func() bool { return heapSize() < before+grown/20+retainedHeap })
+
+	// The clients' pools grow with GOMAXPROCS, and each connection has buffers there and in its proxy.
+	for _, client := range servers.clients {
+		must(t, client.Close())
+	}
+	allowed := grown/20 + retainedHeap
+	testwait.Until(t, "the memory comes back", func() bool { return heapSize() < before+allowed })
+	t.Logf("%d kB are left, of an allowed %d kB", (heapSize()-before)>>10, allowed>>10)
+	runtime.KeepAlive(s) // or whatever the engine and the fallback leak could be collected with them
 }
 
 const (
 	// writeBackLimit covers the resync of the largest case, and the 3 minutes until the engine repeats
 	// a completion that the resync had to skip.
 	writeBackLimit = 6 * time.Minute
-	// retainedHeap is the memory of the connections, and of the ended goroutines that Go keeps for reuse.
+	// retainedHeap is the memory of the other instance, and of the ended goroutines that Go keeps for reuse.
 	retainedHeap = 8 << 20
 )
 

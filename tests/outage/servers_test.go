@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -26,6 +27,8 @@ import (
 type deployment struct {
 	service core.Backend // for the service that meets the outage
 	direct  core.Backend // for another instance, which has no delay and is used only while the servers are up
+
+	clients []redis.UniversalClient // of both backends; pglock opens its own connections
 
 	fail    func()
 	restore func(roundTrip time.Duration)
@@ -76,10 +79,11 @@ func createTable(t *testing.T, driverName, dsn string) {
 }
 
 // behindProxies returns a deployment whose proxies refuse connections in an outage.
-func behindProxies(service, direct core.Backend, proxies ...*redistest.Proxy) deployment {
+func behindProxies(service, direct core.Backend, clients []redis.UniversalClient, proxies ...*redistest.Proxy) deployment {
 	return deployment{
 		service: service,
 		direct:  direct,
+		clients: clients,
 		fail: func() {
 			for _, p := range proxies {
 				p.Refuse()
@@ -99,7 +103,8 @@ func dialOnce(o *redis.Options) { o.DialerRetries = 1 }
 func startRedis(t *testing.T) deployment {
 	server := redistest.Start(t)
 	proxy := server.Proxy(t)
-	return behindProxies(core.Redis(proxy.NewClient(dialOnce)), core.Redis(server.Client()), proxy)
+	distant, direct := proxy.NewClient(dialOnce), server.Client()
+	return behindProxies(core.Redis(distant), core.Redis(direct), []redis.UniversalClient{distant, direct}, proxy)
 }
 
 // startFullRedis starts a server that is out of memory in an outage.
@@ -109,6 +114,7 @@ func startFullRedis(t *testing.T) deployment {
 	return deployment{
 		service: core.Redis(rdb),
 		direct:  core.Redis(rdb),
+		clients: []redis.UniversalClient{rdb},
 		fail:    func() { limit("1") },
 		restore: func(time.Duration) { limit("0") },
 	}
@@ -121,9 +127,11 @@ func startStarvedRedis(t *testing.T) deployment {
 	var throttle sync.WaitGroup
 	t.Cleanup(throttle.Wait)
 
+	rdb, direct := server.NewClient(dialOnce), server.Client()
 	return deployment{
-		service: core.Redis(server.NewClient(dialOnce)),
-		direct:  core.Redis(server.Client()),
+		service: core.Redis(rdb),
+		direct:  core.Redis(direct),
+		clients: []redis.UniversalClient{rdb, direct},
 		fail:    server.Kill,
 		restore: func(time.Duration) {
 			server.Restart()
@@ -153,7 +161,8 @@ func startCluster(t *testing.T) deployment {
 			return new(net.Dialer).DialContext(ctx, network, proxyOf[address])
 		}
 	})
-	return behindProxies(core.Redis(rdb), core.Redis(cluster.Client()), proxies...)
+	direct := cluster.Client()
+	return behindProxies(core.Redis(rdb), core.Redis(direct), []redis.UniversalClient{rdb, direct}, proxies...)
 }
 
 func startRedLock(t *testing.T) deployment {
@@ -163,5 +172,5 @@ func startRedLock(t *testing.T) deployment {
 		proxy := server.Proxy(t)
 		proxies, distant, direct = append(proxies, proxy), append(distant, proxy.NewClient(dialOnce)), append(direct, server.Client())
 	}
-	return behindProxies(core.RedLock(distant), core.RedLock(direct), proxies...)
+	return behindProxies(core.RedLock(distant), core.RedLock(direct), slices.Concat(distant, direct), proxies...)
 }
