@@ -69,7 +69,7 @@ func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(kee
 // waiting for the lock always ends with its client.
 //
 // A deadline that may be the client's is ignored, and in [some cases] that includes one of the server.
-// [core.WithMaxHold] ends every handler's context, but a handler that ignores its context can then
+// [core.WithMaxHold] gives every handler a time limit, but one that ignores its context can then
 // overlap with a retry.
 //
 // [some cases]: https://github.com/latchkit/latchkit/blob/main/docs/rpc.md#deadlines-that-a-detached-handler-ignores

@@ -38,7 +38,7 @@ type Submission struct {
 // A client's request that passed without its optional key has a random Key, so it is never taken for
 // a retry, unless it has the submission of an outer middleware. One that failed open has its real Key.
 // A keyless request sent through your router with a handler's context inherits that handler's
-// submission. Give each its own key, unchanged on retries.
+// submission. Give each such request its own key, unchanged on retries.
 //
 // The key does not include the prefix of the [core.Locks]. If tenants or services share the table,
 // make them part of the key.

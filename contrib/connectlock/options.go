@@ -71,8 +71,8 @@ func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(kee
 // waiting for the lock always ends with its client.
 //
 // If the request has a timeout header, every deadline from outside the outermost lock is ignored,
-// because connect does not reveal when the client's timeout began. [core.WithMaxHold] ends every
-// handler's context, but a handler that ignores its context can then overlap with a retry.
+// because connect does not reveal when the client's timeout began. [core.WithMaxHold] gives every
+// handler a time limit, but one that ignores its context can then overlap with a retry.
 func WithDetached() Option { return newOption(rpc.WithDetached()) }
 
 // WithFingerprint makes [WithReplay] recognize a retry by the method and the result of key, instead
