@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.0.0-20270101134147-03d4ec997c10
+	github.com/latchkit/latchkit v0.0.0-20270101220449-6fcff8ba25fa
 )
 
 require (
