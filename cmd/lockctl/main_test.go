@@ -455,14 +455,22 @@ func TestShow_RedLockNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer locks.Close(t.Context())
-	for want, opts := range map[string][]core.Option{"? (needs otellock": nil, tracetest.TraceID + "\n": {core.WithTracer(tracetest.Request)}} {
-		lease := mustAcquire(t, locks, "order:42", opts...)
+
+	// Each case has its own key, because Release can return before the first node has freed it.
+	for key, c := range map[string]struct {
+		want string
+		opts []core.Option
+	}{
+		"order:42": {"? (needs otellock", nil},
+		"order:43": {tracetest.TraceID + "\n", []core.Option{core.WithTracer(tracetest.Request)}},
+	} {
+		lease := mustAcquire(t, locks, key, c.opts...)
 		// The other two nodes are a majority, so the first may get the lock a moment later.
 		testwait.Until(t, "the first node to hold the lock", func() bool {
-			return nodes[0].Exists(t.Context(), "shop:order:42").Val() == 1
+			return nodes[0].Exists(t.Context(), "shop:"+key).Val() == 1
 		})
-		if out, err := lockctl(t, first.Addr(), "", "show", "order:42"); err != nil || !strings.Contains(out, "request  "+want) {
-			t.Errorf("show returned %v, want the request %s in:\n%s", err, want, out)
+		if out, err := lockctl(t, first.Addr(), "", "show", key); err != nil || !strings.Contains(out, "request  "+c.want) {
+			t.Errorf("show returned %v, want the request %s in:\n%s", err, c.want, out)
 		}
 		if err := lease.Release(t.Context()); err != nil {
 			t.Error(err)
