@@ -37,6 +37,16 @@ var redlockMutants = []mutant{
 		test{pkg: "core/internal/redlock", name: "TestMajority_DecidesEachCall"},
 	},
 	{
+		"Close does not wait for a slow node",
+		[]edit{{"core/internal/redlock/close.go", "\t\twg.Go(n.awaitIdle)\n", ""}},
+		test{pkg: "core/internal/redlock", name: "TestClose_SlowNodeGetsTheCompletion"},
+	},
+	{
+		"Close does not wait for the retry of a completion",
+		[]edit{{"core/internal/redlock/close.go", " && (len(n.retries) == 0 || n.isDown())", ""}},
+		test{pkg: "core/internal/redlock", name: "TestClose_NodeThatARivalHeldGetsTheCompletion"},
+	},
+	{
 		"a failing node is never logged",
 		[]edit{{"core/internal/redlock/restart.go", "\t\tr.logFailingNodes(replies)\n", ""}},
 		test{pkg: "core/internal/redlock", name: "TestFailingNode_IsLogged"},
