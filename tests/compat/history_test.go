@@ -63,10 +63,13 @@ const (
 
 	// copiedStringsRelease copies the strings that the engine keeps, and has the same formats too.
 	copiedStringsRelease = "7634dd76dffaae392d8b1eb4300f9bb88fee4483"
+
+	// lateCompletionsRelease stores the late completions of pglock in an overload, and has the same formats too.
+	lateCompletionsRelease = "1fcbf13975cd66b0fc141557bbfe8772ce124d67"
 )
 
 // compatibleReleases are the releases for which all promises of RELEASE.md hold.
-var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease}
+var compatibleReleases = []string{format2Release, sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease, lateCompletionsRelease}
 
 // forEachRelease runs test in parallel with the files of each release.
 func forEachRelease(t *testing.T, releases []string, test func(t *testing.T, releaseDir string)) {
