@@ -23,6 +23,14 @@ func ExampleOnce() {
 		})
 		fmt.Println(report, err)
 	}
+
+	// A job calls Close before it exits, because the result may not be stored yet. The deadline
+	// must begin after Once has returned.
+	closeCtx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	if err := locks.Close(closeCtx); err != nil {
+		fmt.Println(err) // the next start may build the report again
+	}
 	// Output:
 	// building it
 	// 42 orders <nil>

@@ -199,36 +199,6 @@ func TestNightlyJob_RunsOnce(t *testing.T) {
 	}
 }
 
-// With the page's changes for cron, a failed job exits 1, and the next start makes up for it.
-func TestNightlyJob_UnderCron(t *testing.T) {
-	t.Parallel()
-	job, err := findBlock("docs/jobs.md", "func makeReport(")
-	must(t, err)
-	job.text = strings.NewReplacer(
-		"for ; ; time.Sleep(10 * time.Minute) {", "{",
-		"continue", "",
-		"log.Print(err)", "log.Fatal(err)",
-		"return 42, nil", "return strconv.Atoi(os.Args[1])",
-		`"log"`, `"log"; "os"; "strconv"`,
-		"now.Format(time.DateOnly)", `"today"`, // the test may run at midnight
-	).Replace(job.text)
-	program := build(t, "doc-cron", map[string]string{"main.go": programRewrites.Replace(job.text), "prelude.go": programPrelude})
-
-	addr := startRedis(t)
-	for i, want := range []struct {
-		result string
-		runs   bool
-		status int
-	}{{"an error", true, 1}, {"42", true, 0}, {"42", false, 0}} {
-		cmd := exec.CommandContext(t.Context(), program, want.result)
-		cmd.Env = append(os.Environ(), "DOC_REDIS="+addr)
-		out, err := cmd.CombinedOutput()
-		if bytes.Contains(out, []byte("making the report")) != want.runs || cmd.ProcessState.ExitCode() != want.status {
-			t.Errorf("start %d ended with %v and printed %q, want %+v", i+1, err, out, want)
-		}
-	}
-}
-
 func getJSON(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -126,6 +126,7 @@ var pagePreludes = map[string]string{
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
 	"docs/rpc.md":             "\nvar accounts []string\nvar transfer func(context.Context, []*core.Lease) (*struct{}, error)\n",
+	"docs/jobs.md":            "\nvar err error\n",
 	"docs/fencing.md":         "\nvar tx *sql.Tx\nvar both *core.MultiLease\n",
 	"docs/fallback.md": `
 var (
