@@ -113,9 +113,9 @@ func WithWait(d time.Duration) Option {
 func WithoutRenewal() Option { return func(s *settings) { s.renew = false } }
 
 // WithMaxHold cancels the lease's context with [ErrMaxHold] after d, which must be at least 1 ms,
-// and stops renewal. Work that ignores its context loses the key at most one TTL later, and can then
-// overlap with the next holder. On a reentrant lease the option cancels only that lease's context,
-// and the outer lease is still renewed.
+// and stops renewal. The key stays locked until Release or [Lease.Deadline], so work that ignores its
+// context loses the key at most one TTL later, and can then overlap with the next holder. On a
+// reentrant lease the option cancels only that lease's context, and the outer lease is still renewed.
 //
 // Without this option, a lock that a middleware or a unary interceptor has held for five minutes is
 // reported as stuck at its next renewal, and stays held. For a request that is meant to take longer,

@@ -91,7 +91,7 @@ func ExampleWithMaxHold() {
 		fmt.Println(err)
 		return
 	}
-	<-lease.Context().Done() // the work should stop; the key is held until Release
+	<-lease.Context().Done() // the work should stop; the key is held until Release, or lease.Deadline() at the latest
 	fmt.Println(errors.Is(context.Cause(lease.Context()), core.ErrMaxHold), lease.Release(ctx))
 	// Output: true <nil>
 }

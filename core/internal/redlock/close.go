@@ -14,12 +14,13 @@ const (
 )
 
 // Close implements [driver.Backend]. A call returns when a majority has replied, and the process may
-// exit as soon as Close returns. So Close waits until the other nodes have received their releases
-// and completions, for at most closeTimeout. A failed node or another busy engine can use up that
-// time, which is no error because the majority has decided every call.
+// exit as soon as Close returns. So Close waits for the calls and retries that remain at the other
+// nodes, for at most closeTimeout. It skips the retries of a node that is known to be down. A hung
+// node or another busy engine can use up the time, which is no error because a majority has decided
+// every call.
 //
-// If the process keeps running, what a node has missed is still retried: a release for up to a
-// minute, and a completion for as long as it is to be kept.
+// If the process keeps running, what an unavailable node has missed is still retried: a release for
+// up to a minute, and a completion for as long as it is to be kept.
 func (r *RedLock) Close() error {
 	if r.configErr != nil {
 		return nil
@@ -45,7 +46,8 @@ func (n *nodeState) awaitIdle() {
 }
 
 // isIdle reports whether the node has no call in flight, and no retry that is worth waiting for.
-// A retry stores a completion at a node that a rival held, but cannot reach a node that is down.
+// A retry cannot reach a node that is down. But it stores a completion at a node that a rival held,
+// provided that the rival rolls back within minRetryBackoff.
 func (n *nodeState) isIdle() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
