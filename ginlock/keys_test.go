@@ -3,6 +3,7 @@ package ginlock_test
 import (
 	"context"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -41,6 +42,40 @@ func TestKeys_BodyBytesKey(t *testing.T) {
 		})
 		if w := adaptertest.Post(engine, "/o", body); w.Code != http.StatusOK {
 			t.Errorf("got %d %s, want 200", w.Code, w.Body)
+		}
+	}
+}
+
+// ShouldBind fills a nested field from the query unless the type is spelled application/json.
+func TestKeys_NestedJSONWithTypeInMixedCase(t *testing.T) {
+	engine := gin.New()
+	engine.POST("/o", ginlock.By(ginlock.JSON("order.id"), ginlock.WithLocker(locktest.New(t))), func(c *gin.Context) {
+		var request struct {
+			Order struct {
+				ID string `json:"id" form:"id"`
+			} `json:"order"`
+		}
+		if err := c.ShouldBind(&request); err != nil {
+			t.Error(err)
+		}
+		lease, _ := ginlock.Lease(c)
+		c.String(http.StatusOK, "locked %s, bound %s", lease.Key(), request.Order.ID)
+	})
+
+	for _, c := range []struct {
+		contentType, target string
+		status              int
+		text                string
+	}{
+		{"application/json", "/o?id=1", http.StatusOK, "locked order.id:42, bound 42"},
+		{"Application/JSON", "/o?id=42", http.StatusOK, "locked order.id:42, bound 42"},
+		{"Application/JSON", "/o?id=1", http.StatusBadRequest, "different values"},
+	} {
+		r, w := httptest.NewRequest(http.MethodPost, c.target, strings.NewReader(`{"order":{"id":"42"}}`)), httptest.NewRecorder()
+		r.Header.Set("Content-Type", c.contentType)
+		engine.ServeHTTP(w, r)
+		if w.Code != c.status || !strings.Contains(w.Body.String(), c.text) {
+			t.Errorf("%s as %s got %d %s, want %d with %q", c.target, c.contentType, w.Code, w.Body, c.status, c.text)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestQuery_BodyThatIsNotBound(t *testing.T) {
 		{http.MethodPatch, "application/merge-patch+json", `{"name":"new"}`},
 		{http.MethodPost, "application/geo+json", "\x1f\x8b\x08"},
 		{http.MethodPost, "application/soap+xml", "<r><name>new</name></r>"},
-		{http.MethodPost, "Application/JSON", `{"name":"new"}`},
+		{http.MethodPost, "Application/YAML", "name: new"},
 		{http.MethodPost, "application/json", `[{"name":"new"},`},
 		{http.MethodDelete, "application/x-www-form-urlencoded", "name=new"},
 	} {

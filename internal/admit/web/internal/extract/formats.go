@@ -45,15 +45,18 @@ var boundTypes = map[string]bodyFormat{
 	"application/x-protobuf":            formatProtobuf,
 }
 
-// formatOf returns the format in which net/http, gin or echo would bind the body. Only net/http,
-// which parses the forms, ignores letter case. None of them binds a type such as
-// application/merge-patch+json, so such a body cannot replace a query parameter.
+// formatOf returns the format in which net/http, gin or echo would bind the body. Letter case is
+// ignored for forms by net/http, and for JSON and XML by echo from v5.5.0 on. Only gin binds the other
+// formats, and only in lower case. None of them binds a type such as application/merge-patch+json, so
+// such a body cannot replace a query parameter.
 func formatOf(r *http.Request) bodyFormat {
 	mediaType := reqbody.MediaType(r)
-	if format := boundTypes[strings.ToLower(mediaType)]; format == formatURLEncoded || format == formatMultipart {
+	switch format := boundTypes[strings.ToLower(mediaType)]; format {
+	case formatURLEncoded, formatMultipart, formatJSON, formatXML:
 		return format
+	default:
+		return boundTypes[mediaType]
 	}
-	return boundTypes[mediaType]
 }
 
 // decodedBody is [reqbody.Bytes] for callers that parse it. It rejects a body that is still compressed,

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/latchkit/latchkit/internal/admit"
+	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // JSON reads a string or a number from a JSON body. The path lists member names and array indexes,
@@ -37,8 +38,9 @@ func JSON(path string) Value {
 		}
 
 		// Bind then takes the value from the body. A query parameter that is named like the end of the
-		// path, such as "id", means something else.
-		isBoundFromBody := formatOf(r) == formatJSON && r.Method != http.MethodGet && len(values) > 0 && values[0] != ""
+		// path, such as "id", means something else. The spelling of the type matters, because gin binds
+		// Application/JSON from the query.
+		isBoundFromBody := reqbody.MediaType(r) == "application/json" && r.Method != http.MethodGet && len(values) > 0 && values[0] != ""
 		if len(names) > 1 && isBoundFromBody {
 			return f.resolve(values, nil)
 		}
