@@ -47,6 +47,16 @@ var redlockMutants = []mutant{
 		test{pkg: "core/internal/redlock", name: "TestClose_NodeThatARivalHeldGetsTheCompletion"},
 	},
 	{
+		"Close gives up on a node that is 400 ms away",
+		[]edit{{"core/internal/redlock/close.go", "closeTimeout = 900", "closeTimeout = 100"}},
+		test{pkg: "core/internal/redlock", name: "TestClose_SlowNodeGetsTheCompletion/400ms"},
+	},
+	{
+		"a completion does not wait for a rival that has lost the vote",
+		[]edit{{"core/internal/redlock/release.go", "min(driver.TripLimit, time.Until(keepUntil))", "0"}},
+		test{pkg: "core/internal/redlock", name: "TestOnce_RaceAcrossRegionsReachesAllNodes"},
+	},
+	{
 		"a failing node is never logged",
 		[]edit{{"core/internal/redlock/restart.go", "\t\tr.logFailingNodes(replies)\n", ""}},
 		test{pkg: "core/internal/redlock", name: "TestFailingNode_IsLogged"},

@@ -135,6 +135,6 @@ func (r *RedLock) rollBack(ctx context.Context, h driver.Hold, b *broadcast, rep
 		if isUnavailable(err) || r.lostReplyRecently() {
 			replies = 2
 		}
-		n.retryRelease(ctx, h, driver.After{}, time.Time{}, replies)
+		n.retryRelease(ctx, releaseRetry{hold: h, replies: replies})
 	})
 }

@@ -46,8 +46,8 @@ func (n *nodeState) awaitIdle() {
 }
 
 // isIdle reports whether the node has no call in flight, and no retry that is worth waiting for.
-// A retry cannot reach a node that is down. But it stores a completion at a node that a rival held,
-// provided that the rival rolls back within minRetryBackoff.
+// A retry cannot reach a node that is down. But it stores a completion at a node that a rival holds,
+// once that rival has rolled back. Beside a rival that has crashed, Close uses all of closeTimeout.
 func (n *nodeState) isIdle() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -12,17 +12,15 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// slowNodeDelay is how long a call takes to reach a slowNode.
-const slowNodeDelay = 40 * time.Millisecond
-
 // slowNode is a node that gets each call after the others have decided it.
 type slowNode struct {
 	*node
+	delay  time.Duration // how long a call takes to reach it
 	grants atomic.Int32
 }
 
 func (s *slowNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	time.Sleep(slowNodeDelay)
+	time.Sleep(s.delay)
 	grant, err := s.node.Acquire(ctx, h)
 	if err == nil {
 		s.grants.Add(1)
@@ -31,20 +29,25 @@ func (s *slowNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, er
 }
 
 func (s *slowNode) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
-	time.Sleep(slowNodeDelay)
+	time.Sleep(s.delay)
 	return s.node.Release(ctx, h, after)
 }
 
-// withSlowNode runs test on a fake clock with three nodes, of which the last is slow.
+// withSlowNode runs test on a fake clock with three nodes, of which the last is slow: once in a
+// nearby region, and once so far away that an Acquire and its release take most of closeTimeout.
 func withSlowNode(t *testing.T, test func(t *testing.T, r *RedLock, nodes []*node, last *slowNode)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		nodes, backends := newNodes(3)
-		last := &slowNode{node: nodes[2]}
-		backends[2] = last
-		test(t, newEnrolled(t, backends), nodes, last)
-		time.Sleep(10 * time.Second) // let the background work finish
-	})
+	for _, delay := range []time.Duration{40 * time.Millisecond, 400 * time.Millisecond} {
+		t.Run(delay.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes, backends := newNodes(3)
+				last := &slowNode{node: nodes[2], delay: delay}
+				backends[2] = last
+				test(t, newEnrolled(t, backends), nodes, last)
+				time.Sleep(10 * time.Second) // let the background work finish
+			})
+		})
+	}
 }
 
 // timeClose closes r, and returns how long that took. On a fake clock, a process that exits now
@@ -74,7 +77,7 @@ func wantCompleted(t *testing.T, nodes []*node) {
 	t.Helper()
 	for _, n := range nodes {
 		if info, err := n.memory().Inspect(t.Context(), driver.Key{Name: "k"}); err != nil || !info.Completed {
-			t.Errorf("after Close, %s has %+v, %v; want the completion", n.name, info, err)
+			t.Errorf("%s has %+v, %v; want the completion", n.name, info, err)
 		}
 	}
 }
@@ -102,9 +105,9 @@ func TestClose_IdleNodesCostNoTime(t *testing.T) {
 }
 
 func TestClose_SlowNodeGetsTheCompletion(t *testing.T) {
-	withSlowNode(t, func(t *testing.T, r *RedLock, nodes []*node, _ *slowNode) {
+	withSlowNode(t, func(t *testing.T, r *RedLock, nodes []*node, last *slowNode) {
 		complete(t, r)
-		if took, limit := timeClose(t, r), 2*slowNodeDelay+idlePollInterval; took > limit {
+		if took, limit := timeClose(t, r), 2*last.delay+idlePollInterval; took > limit {
 			t.Errorf("Close took %v, want at most %v", took, limit)
 		}
 		wantCompleted(t, nodes)

@@ -180,3 +180,33 @@ func (n *node) Enrol(_ context.Context, seen Memory, quarantine time.Duration) e
 		return result{}
 	}).err
 }
+
+// distantNode is a node with a fixed round-trip time. It executes a call halfway through.
+type distantNode struct {
+	Node
+	rtt time.Duration
+}
+
+func (d distantNode) Recall(ctx context.Context) (Memory, error) {
+	time.Sleep(d.rtt / 2)
+	defer time.Sleep(d.rtt / 2)
+	return d.Node.Recall(ctx)
+}
+
+func (d distantNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	time.Sleep(d.rtt / 2)
+	defer time.Sleep(d.rtt / 2)
+	return d.Node.Acquire(ctx, h)
+}
+
+func (d distantNode) Extend(ctx context.Context, h driver.Hold) (driver.Grant, error) {
+	time.Sleep(d.rtt / 2)
+	defer time.Sleep(d.rtt / 2)
+	return d.Node.Extend(ctx, h)
+}
+
+func (d distantNode) Release(ctx context.Context, h driver.Hold, after driver.After) (bool, error) {
+	time.Sleep(d.rtt / 2)
+	defer time.Sleep(d.rtt / 2)
+	return d.Node.Release(ctx, h, after)
+}

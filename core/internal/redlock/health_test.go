@@ -186,22 +186,6 @@ func TestHungNode_BoundsCallsInFlight(t *testing.T) {
 	})
 }
 
-// distantNode is a node with a fixed round-trip time.
-type distantNode struct {
-	Node
-	rtt time.Duration
-}
-
-func (f distantNode) Recall(ctx context.Context) (Memory, error) {
-	time.Sleep(f.rtt)
-	return f.Node.Recall(ctx)
-}
-
-func (f distantNode) Acquire(ctx context.Context, h driver.Hold) (driver.Grant, error) {
-	time.Sleep(f.rtt)
-	return f.Node.Acquire(ctx, h)
-}
-
 func TestTimeout_AdaptsUnlessSet(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := newNodes(3)

@@ -47,9 +47,14 @@ func (r *RedLock) Release(ctx context.Context, h driver.Hold, after driver.After
 		mustRepeat := lackedHold && (completes || r.lostReplyRecently())
 		return isUnavailable(nodeErr) || mustRepeat
 	}
-	retry := after
-	retry.Late = after.Late || released && completes
-	b.followUp(needsRetry, func(n *nodeState, _ error) { n.retryRelease(ctx, h, retry, keepUntil, 2) })
+	retry := releaseRetry{hold: h, after: after, keepUntil: keepUntil, replies: 2}
+	if released && completes {
+		// A rival that holds one of the other nodes cannot win any more. It rolls back when its vote
+		// has ended, which takes at most TripLimit.
+		retry.after.Late = true
+		retry.awaitRivalUntil = time.Now().Add(min(driver.TripLimit, time.Until(keepUntil)))
+	}
+	b.followUp(needsRetry, func(n *nodeState, _ error) { n.retryRelease(ctx, retry) })
 
 	if released && b.resultDropped {
 		err = driver.ErrResultDropped
@@ -86,33 +91,40 @@ const (
 
 // releaseRetry is a release that one node has yet to confirm. It runs in its owner's queue.
 type releaseRetry struct {
-	node      *nodeState
-	hold      driver.Hold
-	after     driver.After
-	keepUntil time.Time
-	giveUpAt  time.Time
-	replies   int // how many more are needed
-	backoff   time.Duration
+	hold            driver.Hold
+	after           driver.After
+	keepUntil       time.Time
+	awaitRivalUntil time.Time // zero unless a majority has stored the completion
+	replies         int       // how many more are needed
+
+	// These are set by retryRelease.
+	node     *nodeState
+	giveUpAt time.Time
+	backoff  time.Duration
 }
 
-// retryRelease repeats a release until the node has replied that many times. Two replies are needed
-// if an abandoned Acquire may arrive after the first. It gives up when the hold and its completion
-// have expired, or when another call is made for the owner.
-func (n *nodeState) retryRelease(ctx context.Context, h driver.Hold, after driver.After, keepUntil time.Time, replies int) {
-	giveUpAt := time.Now().Add(min(h.TTL+driver.TripLimit, lateRequestWindow))
-	if keepUntil.After(giveUpAt) && len(after.Result) <= largeResult {
-		giveUpAt = keepUntil
+// retryRelease repeats a release until the node has replied r.replies times. Two replies are needed
+// if an abandoned Acquire may arrive after the first. Before r.awaitRivalUntil, ErrTaken does not
+// count as the last one. It gives up when the hold and its completion have expired, or when another
+// call is made for the owner.
+func (n *nodeState) retryRelease(ctx context.Context, r releaseRetry) {
+	r.node, r.backoff = n, minRetryBackoff
+	r.giveUpAt = time.Now().Add(min(r.hold.TTL+driver.TripLimit, lateRequestWindow))
+	if r.keepUntil.After(r.giveUpAt) && len(r.after.Result) <= largeResult {
+		r.giveUpAt = r.keepUntil
 	}
 
-	retry := &releaseRetry{node: n, hold: h, after: after, keepUntil: keepUntil, giveUpAt: giveUpAt, replies: replies, backoff: minRetryBackoff}
-	retry.attempt(ctx)
+	r.attempt(ctx)
 }
 
 func (r *releaseRetry) attempt(ctx context.Context) {
 	if !r.node.isSaturated() {
+		sent := time.Now()
 		_, err := r.node.Release(ctx, r.hold, remainder(r.after, r.keepUntil))
 		r.node.observe(err)
-		if !isUnavailable(err) {
+
+		awaitsRival := r.replies == 1 && errors.Is(err, driver.ErrTaken) && sent.Before(r.awaitRivalUntil)
+		if !isUnavailable(err) && !awaitsRival {
 			r.replies--
 		}
 	}
