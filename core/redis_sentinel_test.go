@@ -14,6 +14,19 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
+// awaitReplicas waits until that many replicas have all of the master's writes so far. WAIT covers only
+// what precedes the last write of its own connection, so it writes first.
+func awaitReplicas(t testing.TB, master *redistest.Server, replicas int) {
+	t.Helper()
+	conn := master.Client().Conn()
+	defer conn.Close()
+	eventually(t, 10*time.Second, "the replicas to catch up", func() bool {
+		must(t, conn.Incr(t.Context(), "probe").Err())
+		n, err := conn.Wait(t.Context(), replicas, 100*time.Millisecond).Result()
+		return err == nil && n == int64(replicas)
+	})
+}
+
 // A failover loses the lock. Its holder is notified, and the next one gets a higher token.
 func TestSentinel_FailoverLosesLock(t *testing.T) {
 	t.Parallel()
@@ -119,14 +132,7 @@ func TestWithReplicas_TooFew(t *testing.T) {
 			must(t, s.Client().Do(ctx, "REPLICAOF", "127.0.0.1", servers[0].Port()).Err())
 		}
 
-		// A new replica gets no writes for up to a second, but already satisfies a WAIT that follows none.
-		conn := master.Conn()
-		defer conn.Close()
-		eventually(t, 10*time.Second, "two replicas", func() bool {
-			must(t, conn.Incr(ctx, "probe").Err())
-			n, err := conn.Wait(ctx, 2, 100*time.Millisecond).Result()
-			return err == nil && n == 2
-		})
+		awaitReplicas(t, servers[0], 2) // a new replica gets no writes for up to a second
 
 		locks := newLocks(t, core.Redis(servers[0].Client()))
 		release(t, acquire(t, locks, "k", core.WithReplicas(2, time.Second)))
@@ -202,6 +208,9 @@ func TestSentinel_ClusterClient(t *testing.T) {
 		last = lease.Fence()
 		release(t, lease)
 	}
+
+	// Redis 6.0 can reply before it has written to its replica, which would then keep the last lock.
+	awaitReplicas(t, set.Nodes()[0], 1)
 	set.Nodes()[0].Kill()
 	master.Store(set.WaitFailover(t).Addr())
 	eventually(t, 20*time.Second, "a lease from the new master", func() bool {
