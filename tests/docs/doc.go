@@ -12,7 +12,8 @@
 // The blocks of docs/providers.md replace their counterparts in examples/checkout, through
 // testdata/checkout, and run that example's scenarios.
 //
-// The CronJob of docs/jobs.md runs as a process, beside a Redis that fails as its work ends.
+// The CronJob of docs/jobs.md runs as a process: killed, beside another start, and with a Redis that
+// fails as its work ends.
 //
 // The program of docs/production.md runs as a process, with testdata/production as the reader's code.
 // With LATCHKIT_REQUIRE_PROMTOOL=1, promtool evaluates the shipped alerts on its metrics.
