@@ -280,7 +280,9 @@ func TestNightlyJob_UnderCron(t *testing.T) {
 		},
 		"a run outlasts the deadline of another start": func(job cronJob) {
 			first := job.startWorking()
-			job.as("impatient").startAndFinish("42").want("the start beside it", cronOutcome{status: 1})
+			second := job.as("impatient").startAndFinish("42")
+			second.want("the start beside it", cronOutcome{status: 1})
+			second.awaitLine(context.DeadlineExceeded.Error())
 			first.finishWork("42")
 			first.want("the first start", cronRan)
 		},

@@ -16,8 +16,8 @@ const (
 // Close implements [driver.Backend]. A call returns when a majority has replied, and the process may
 // exit as soon as Close returns. So Close waits for the calls and retries that remain at the other
 // nodes, for at most closeTimeout. It skips the retries of a node that is known to be down. A hung
-// node or another busy engine can use up the time, which is no error because a majority has decided
-// every call.
+// node, a rival that has crashed or another busy engine can use up the time, which is no error because
+// a majority has decided every call.
 //
 // If the process keeps running, what an unavailable node has missed is still retried: a release for
 // up to a minute, and a completion for as long as it is to be kept.
@@ -47,7 +47,7 @@ func (n *nodeState) awaitIdle() {
 
 // isIdle reports whether the node has no call in flight, and no retry that is worth waiting for.
 // A retry cannot reach a node that is down. But it stores a completion at a node that a rival holds,
-// once that rival has rolled back. Beside a rival that has crashed, Close uses all of closeTimeout.
+// provided that the rival rolls back before the last retry within closeTimeout.
 func (n *nodeState) isIdle() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
