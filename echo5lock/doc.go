@@ -13,6 +13,9 @@
 // excludes a cancellation. If the parameter is called "id", as in /users/:id too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
+// Keys are text. If the handler or the database parses the id, use [Int] or [UUID], or 042 and 42
+// get different locks.
+//
 // The lock stops concurrent duplicates only. After a success, [Idempotency] also replays the response
 // to a retry with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
 // [Duplicate submissions].

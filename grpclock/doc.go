@@ -30,9 +30,10 @@
 // all statuses. A handler that takes a lock itself gets them from [ErrorOf].
 //
 // Every rejection has an ErrorInfo with [ErrorDomain] and a reason. After [ReasonBusy] the handler
-// has not run. After [ReasonLeaseLost] it has, perhaps in part. That status replaces the handler's
-// error only if the error is a cancellation or reports the loss. No status contains a key or an error
-// of the backend. On the server, errors.Is matches a rejection with the errors of package core.
+// has not run, unless it returned that status itself, from [ErrorOf] or another service. After
+// [ReasonLeaseLost] it has run, perhaps in part. That status replaces the handler's error only if
+// the error is a cancellation or reports the loss. No status contains a key or an error of the
+// backend. On the server, errors.Is matches a rejection with the errors of package core.
 //
 // # Streams
 //
@@ -55,8 +56,9 @@
 // If a service holds order 42 and calls another that also locks order 42, the call is rejected or
 // waits for its own caller. To make the lock reentrant across the call, give the same
 // [WithOwnerSecret] to the callee's interceptors and to the caller's [UnaryClientInterceptor] and
-// [StreamClientInterceptor]. The callee then runs at once with the same fencing token, and the key is
-// freed when both have finished.
+// [StreamClientInterceptor]. The callee then runs at once with the same fencing token, and the key
+// is freed when both have finished. Calls made under one lock do not exclude each other, not even a
+// call and its retry.
 //
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.

@@ -66,7 +66,10 @@ func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(kee
 
 // WithDetached keeps the handler's context alive when the client disconnects or its timeout expires.
 // The context still ends with the lease, and at a deadline that the server has set. A call that is
-// waiting for the lock always ends with its client.
+// waiting for the lock ends with its client, unless an outer lock has detached it.
+//
+// Use this option on the outermost lock that every call takes: [Optional] does not detach a call
+// without a key.
 //
 // A deadline that may be the client's is ignored, and in [some cases] that includes one of the server.
 // [core.WithMaxHold] gives every handler a time limit, but one that ignores its context can then

@@ -13,6 +13,9 @@
 // excludes a cancellation. If the parameter is called "id", as in /users/{id} too, use
 // Named("order", Param("id")). [WithPerRoute] locks one operation instead.
 //
+// Keys are text. If the handler or the database parses the id, use [Int] or [UUID], or 042 and 42
+// get different locks.
+//
 // The lock stops concurrent duplicates only. After a success, [Idempotency] also replays the response
 // to a retry with the same Idempotency-Key, and [WithCooldown] rejects a repetition for a while. See
 // [Duplicate submissions].
@@ -37,7 +40,8 @@
 //
 // Give the [http.Server] a ReadTimeout, so that a client cannot keep the lock by sending its body
 // slowly. Without one, reads fail once the handler has waited 5s for a client that sends less than
-// 240 bytes per second. A negative ReadTimeout turns that off.
+// 240 bytes per second. That does not work behind [http.TimeoutHandler], or another middleware whose
+// writer has no Unwrap method. A negative ReadTimeout turns the protection off.
 //
 // # Rejections
 //
@@ -45,9 +49,10 @@
 // [WithErrorHandler] responds. Each of the following sections is a problem type, and its URL is the
 // value of the "type" member.
 //
-// A client that leaves while it waits is logged with a bare 499. So that an HTTP/1 server notices
-// the disconnect, a body of known length up to [WithMaxBody] is read before the lock is taken. If
-// it is not, as with "Expect: 100-continue", such a client stays in the queue until its wait ends.
+// A client that leaves while it waits is logged with a bare 499, unless an outer lock has detached
+// its request. So that an HTTP/1 server notices the disconnect, a body of known length up to
+// [WithMaxBody] is read before the lock is taken. If it is not, as with "Expect: 100-continue", such
+// a client stays in the queue until its wait ends.
 //
 // # Busy
 //

@@ -53,6 +53,7 @@
 // If a service holds order 42 and calls another that also locks order 42, the call is rejected or
 // waits for its own caller. To make the lock reentrant across the call, give the same
 // [WithOwnerSecret] to the callee's [NewInterceptor] and to the caller's [NewClientInterceptor].
+// Calls made under one lock do not exclude each other, not even a call and its retry.
 //
 // The caller sends an encrypted owner token for each lock. Anyone who obtains a token and may call
 // the same method can run beside the holder until the token expires, so use TLS and authentication.

@@ -68,7 +68,10 @@ func WithReplay(keep time.Duration) Option { return newOption(rpc.WithReplay(kee
 
 // WithDetached keeps the handler's context alive when the client disconnects or its timeout expires.
 // The context still ends with the lease, and at a deadline that the server has set. A call that is
-// waiting for the lock always ends with its client.
+// waiting for the lock ends with its client, unless an outer lock has detached it.
+//
+// Use this option on the outermost lock that every call takes: [Optional] does not detach a call
+// without a key.
 //
 // If the request has a timeout header, every deadline from outside the outermost lock is ignored,
 // because connect does not reveal when the client's timeout began. [core.WithMaxHold] gives every
