@@ -335,6 +335,12 @@ func TestCluster_StartWithFailedMaster(t *testing.T) {
 			// go-redis 9.24 runs one lookup of the slots at a time, and may pick the hung node for it.
 			store := open(t, cluster.NewClient(func(o *redis.ClusterOptions) { o.ReadTimeout = time.Second }))
 			healthyStore{t, store}.mustAcquire(hold(healthyKey))
+
+			// If the first lookup of the slots is slow, lookUpSlots can return before findOmittedSlots
+			// has ended. The first call for the failed master's key is then inconclusive, which costs
+			// one request and never allows a second holder. The next call must report the outage.
+			_, err := store.Acquire(t.Context(), hold("any"))
+			want(t, err, driver.ErrUnavailable)
 			wantOutage(t, store, "any")
 
 			healthyNode := store.Node(driver.Key{Name: healthyKey})
