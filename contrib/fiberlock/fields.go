@@ -2,6 +2,7 @@ package fiberlock
 
 import (
 	"bytes"
+	"errors"
 	"net/http"
 	"slices"
 	"strconv"
@@ -17,7 +18,7 @@ import (
 
 // fasthttp and fiber's Bind read more than net/http does: pairs with a semicolon or a bad escape,
 // "order[]" for "order", a form in any method, compressed bodies. So a value that web has found is
-// compared with everything that fiber could read in its place.
+// also compared with what fiber reads under the same name.
 
 // field returns a function that reads a value by read. It rejects a request in which fiber finds
 // another value under name.
@@ -29,6 +30,10 @@ func field(what string, read web.Value[*http.Request], name string) web.Value[fi
 			return "", admit.MissingHere(what, r.valuesOf(name))
 		}
 		if err != nil {
+			// Int and UUID accept these values if they differ only in spelling, so fiber's must be among them.
+			if keyErr := (*admit.KeyError)(nil); errors.As(err, &keyErr) && len(keyErr.Values) > 0 {
+				keyErr.Values = append(keyErr.Values, r.valuesOf(name)...)
+			}
 			return "", err
 		}
 		return admit.Only(what, append([]string{value}, r.valuesOf(name)...)...)

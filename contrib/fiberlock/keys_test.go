@@ -62,6 +62,55 @@ func TestKeys_FiberReadsMoreThanNetHTTP(t *testing.T) {
 	}
 }
 
+// Int and UUID accept two spellings of a value, but not beside another value that only fiber reads.
+func TestKeys_TwoSpellingsAndBrackets(t *testing.T) {
+	const id, otherID = "8e03978e-40d5-43e8-bc93-6894a57f9324", "00000000-0000-0000-0000-000000000007"
+	for name, kind := range map[string]struct {
+		canonical               func(fiberlock.KeyFunc) fiberlock.KeyFunc
+		value, respelled, other string
+	}{
+		"Int":  {fiberlock.Int, "42", "042", "7"},
+		"UUID": {fiberlock.UUID, id, strings.ToUpper(id), otherID},
+	} {
+		t.Run(name, func(t *testing.T) {
+			app, locker := fiber.New(), fiberlock.WithLocker(locktest.New(t))
+			query, form := kind.canonical(fiberlock.Query("order")), kind.canonical(fiberlock.Form("order"))
+			app.Post("/query", fiberlock.By(query, locker), showKeyAndOrder((*fiber.Bind).Query))
+			app.Post("/optional", fiberlock.By(fiberlock.Optional(query), locker), showKeyAndOrder((*fiber.Bind).Query))
+			app.Post("/form", fiberlock.By(form, locker), showKeyAndOrder((*fiber.Bind).Form))
+			s := serve(t, app)
+
+			twoSpellings := "order=" + kind.value + "&order=" + kind.respelled
+			wantBody := "locked order:" + kind.value + ", bound " + kind.respelled
+			for pairs, want := range map[string]int{
+				twoSpellings: http.StatusOK,
+				twoSpellings + "&order[]=" + kind.respelled: http.StatusOK,
+				twoSpellings + "&order[]=" + kind.other:     http.StatusBadRequest,
+			} {
+				for target, body := range map[string]string{"/query?" + pairs: "", "/optional?" + pairs: "", "/form": pairs} {
+					got := s.do("POST", target, strings.NewReader(body), "Content-Type", formType)
+					if got.status != want || want == http.StatusOK && got.body != wantBody {
+						t.Errorf("%s %s: got %d %q, want %d, and with 200 %q", target, body, got.status, got.body, want, wantBody)
+					}
+				}
+			}
+		})
+	}
+}
+
+func showKeyAndOrder(from func(*fiber.Bind, any) error) fiber.Handler {
+	return func(c fiber.Ctx) error {
+		var payment struct {
+			OrderID string `query:"order" form:"order"`
+		}
+		if err := from(c.Bind(), &payment); err != nil {
+			return err
+		}
+		lease, _ := fiberlock.Lease(c)
+		return c.SendString("locked " + lease.Key() + ", bound " + payment.OrderID)
+	}
+}
+
 // fiber reuses the memory of c.Get for the next request on the connection.
 func TestKeys_ResultIsCopied(t *testing.T) {
 	keys := make(chan string, 2)
