@@ -23,7 +23,7 @@ var adapter = adaptertest.HTTP{
 var keys = adaptertest.Keys[echo5lock.KeyFunc]{
 	Param: echo5lock.Param, Query: echo5lock.Query, Header: echo5lock.Header, Cookie: echo5lock.Cookie,
 	Form: echo5lock.Form, JSON: echo5lock.JSON, BodyHash: echo5lock.BodyHash, Named: echo5lock.Named, Join: echo5lock.Join,
-	Int: echo5lock.Int, UUID: echo5lock.UUID, JSONHash: echo5lock.JSONHash,
+	Int: echo5lock.Int, UUID: echo5lock.UUID, JSONHash: echo5lock.JSONHash, Optional: echo5lock.Optional,
 	Custom: func(key func(*http.Request) (string, error)) echo5lock.KeyFunc {
 		return func(c *echo.Context) (string, error) { return key(c.Request()) }
 	},

@@ -23,7 +23,7 @@ var adapter = adaptertest.HTTP{
 var keys = adaptertest.Keys[echolock.KeyFunc]{
 	Param: echolock.Param, Query: echolock.Query, Header: echolock.Header, Cookie: echolock.Cookie,
 	Form: echolock.Form, JSON: echolock.JSON, BodyHash: echolock.BodyHash, Named: echolock.Named, Join: echolock.Join,
-	Int: echolock.Int, UUID: echolock.UUID, JSONHash: echolock.JSONHash,
+	Int: echolock.Int, UUID: echolock.UUID, JSONHash: echolock.JSONHash, Optional: echolock.Optional,
 	Custom: func(key func(*http.Request) (string, error)) echolock.KeyFunc {
 		return func(c echo.Context) (string, error) { return key(c.Request()) }
 	},

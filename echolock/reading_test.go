@@ -12,12 +12,14 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The key is what the handler reads, in every way echo has for it.
+// The key is what each of the accessors reads under the key's name.
 func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, reading) }
+
+func TestKeys_BoundStruct(t *testing.T) { adaptertest.RunBinding(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
-var reading = adaptertest.HTTP{Mount: mount, Accessors: accessors}
+var reading = adaptertest.HTTP{Mount: mount, Accessors: accessors, Binders: binders}
 
 type contextKey struct{}
 
@@ -84,4 +86,10 @@ var accessors = []adaptertest.Accessor{
 		return cookie.Value, nil
 	}),
 	accessor("Header.Get", "header", withoutError(func(c echo.Context) string { return c.Request().Header.Get("order") })),
+}
+
+var binders = []adaptertest.Binder{
+	{Name: "Bind", IsAdvised: true, Bind: func(r *http.Request, to *adaptertest.Payment) error {
+		return r.Context().Value(contextKey{}).(echo.Context).Bind(to)
+	}},
 }

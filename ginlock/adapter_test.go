@@ -60,7 +60,7 @@ func onEngine(set func(*gin.Engine)) adaptertest.HTTP {
 var keys = adaptertest.Keys[ginlock.KeyFunc]{
 	Param: ginlock.Param, Query: ginlock.Query, Header: ginlock.Header, Cookie: ginlock.Cookie,
 	Form: ginlock.Form, JSON: ginlock.JSON, BodyHash: ginlock.BodyHash, Named: ginlock.Named, Join: ginlock.Join,
-	Int: ginlock.Int, UUID: ginlock.UUID, JSONHash: ginlock.JSONHash,
+	Int: ginlock.Int, UUID: ginlock.UUID, JSONHash: ginlock.JSONHash, Optional: ginlock.Optional,
 	Custom: func(key func(*http.Request) (string, error)) ginlock.KeyFunc {
 		return func(c *gin.Context) (string, error) { return key(c.Request) }
 	},

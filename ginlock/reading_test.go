@@ -11,14 +11,16 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The key is what the handler reads, in every way gin has for it.
+// The key is what each of the accessors reads under the key's name.
 func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, reading) }
+
+func TestKeys_BoundStruct(t *testing.T) { adaptertest.RunBinding(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
 var reading = func() adaptertest.HTTP {
 	h := onEngine(func(*gin.Engine) {})
-	h.Accessors = accessors
+	h.Accessors, h.Binders = accessors, binders
 	return h
 }()
 
@@ -92,4 +94,13 @@ var accessors = []adaptertest.Accessor{
 	accessor("Cookie", "cookie", func(c *gin.Context) (string, error) { return c.Cookie("order") }),
 	accessor("GetHeader", "header", withoutError(func(c *gin.Context) string { return c.GetHeader("order") })),
 	accessor("ShouldBindHeader", "header", bind((*gin.Context).ShouldBindHeader, ofTagged)),
+}
+
+var binders = []adaptertest.Binder{
+	{Name: "ShouldBindJSON", IsAdvised: true, Bind: func(r *http.Request, to *adaptertest.Payment) error {
+		return r.Context().Value(contextKey{}).(*gin.Context).ShouldBindJSON(to)
+	}},
+	{Name: "ShouldBind", Bind: func(r *http.Request, to *adaptertest.Payment) error {
+		return r.Context().Value(contextKey{}).(*gin.Context).ShouldBind(to)
+	}},
 }

@@ -10,12 +10,14 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The key is what the handler reads, in every way net/http has for it.
+// The key is what each of the accessors reads under the key's name.
 func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, reading) }
+
+func TestKeys_BoundStruct(t *testing.T) { adaptertest.RunBinding(t, reading) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, reading) }
 
-var reading = adaptertest.HTTP{Mount: mountServeMux, Accessors: accessors}
+var reading = adaptertest.HTTP{Mount: mountServeMux, Accessors: accessors, Binders: binders}
 
 func accessor(name, with string, read func(r *http.Request) string) adaptertest.Accessor {
 	return adaptertest.Accessor{Name: name, With: with, Read: func(r *http.Request) (string, error) { return read(r), nil }}
@@ -63,4 +65,10 @@ func jsonOrder(decode func(any) error) (string, error) {
 		return "", err
 	}
 	return fmt.Sprint(v.Order), err
+}
+
+var binders = []adaptertest.Binder{
+	{Name: "json.Decoder", IsAdvised: true, Bind: func(r *http.Request, to *adaptertest.Payment) error {
+		return json.NewDecoder(r.Body).Decode(to)
+	}},
 }

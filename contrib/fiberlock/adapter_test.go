@@ -26,6 +26,7 @@ func adapter(config fiber.Config) adaptertest.HTTP {
 		Levels:           []adaptertest.Level{adaptertest.AtRoute, adaptertest.AtGroup, adaptertest.AtRouter},
 		ReadsPlusAsSpace: config.UnescapePath,
 		Accessors:        accessors,
+		Binders:          binders,
 		Buffered:         true,
 		Skip: map[string]string{
 			"query with a large unbound upload": "fiber binds every +json type",
@@ -42,7 +43,7 @@ func TestLinks(t *testing.T) {
 var keys = adaptertest.Keys[fiberlock.KeyFunc]{
 	Param: fiberlock.Param, Query: fiberlock.Query, Header: fiberlock.Header, Cookie: fiberlock.Cookie,
 	Form: fiberlock.Form, JSON: fiberlock.JSON, BodyHash: fiberlock.BodyHash, Named: fiberlock.Named, Join: fiberlock.Join,
-	Int: fiberlock.Int, UUID: fiberlock.UUID, JSONHash: fiberlock.JSONHash,
+	Int: fiberlock.Int, UUID: fiberlock.UUID, JSONHash: fiberlock.JSONHash, Optional: fiberlock.Optional,
 	Custom: func(key func(*http.Request) (string, error)) fiberlock.KeyFunc {
 		return func(c fiber.Ctx) (string, error) { return key(requestOf(c)) }
 	},

@@ -13,8 +13,10 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/adaptertest"
 )
 
-// The key is what the handler reads, in every way that fiber has for it.
+// The key is what each of the accessors reads under the key's name.
 func TestKeys_MatchWhatHandlersRead(t *testing.T) { adaptertest.RunReading(t, adapter(fiber.Config{})) }
+
+func TestKeys_BoundStruct(t *testing.T) { adaptertest.RunBinding(t, adapter(fiber.Config{})) }
 
 func FuzzReading(f *testing.F) { adaptertest.FuzzReading(f, adapter(fiber.Config{})) }
 
@@ -60,4 +62,13 @@ var accessors = []adaptertest.Accessor{
 	accessor("Bind().Cookie", "cookie", bind[tagged]((*fiber.Bind).Cookie)),
 	accessor("Get", "header", func(c fiber.Ctx) (string, error) { return c.Get("order"), nil }),
 	accessor("Bind().Header", "header", bind[tagged]((*fiber.Bind).Header)),
+}
+
+var binders = []adaptertest.Binder{
+	{Name: "Bind().JSON", IsAdvised: true, Bind: func(r *http.Request, to *adaptertest.Payment) error {
+		return r.Context().Value(fiberCtxKey{}).(fiber.Ctx).Bind().JSON(to)
+	}},
+	{Name: "Bind().Body", Bind: func(r *http.Request, to *adaptertest.Payment) error {
+		return r.Context().Value(fiberCtxKey{}).(fiber.Ctx).Bind().Body(to)
+	}},
 }

@@ -105,6 +105,11 @@ var admissionMutants = []mutant{
 		test{pkg: "tests/stacks", name: "TestGinPanic_StatusMatchesTheBody"},
 	},
 	{
+		"XML inside a JSON body binds another order than the locked one",
+		[]edit{{"internal/admit/web/internal/extract/json.go", "if isXML && hasXMLElement(body) {", "if false {"}},
+		test{pkg: "echolock", name: "TestKeys_BoundStruct/XML_inside_JSON"},
+	},
+	{
 		"a form that overrides its method gets 500",
 		[]edit{{"internal/admit/web/internal/extract/form.go", "|| len(r.PostForm) > 0", "|| r.Method == methodQuery && len(r.PostForm) > 0"}},
 		test{pkg: "tests/stacks", name: "TestMethodOverride_FormIsReplayed"},

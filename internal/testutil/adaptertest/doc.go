@@ -8,7 +8,7 @@
 //	TestLeaseLost    leaselost.go
 //	TestStuck        stuck.go
 //	TestRejection    rejection.go
-//	TestKeys         keys.go, paths.go, reading.go, optional.go
+//	TestKeys         keys.go, paths.go, reading.go, binding.go, optional.go
 //	TestBody         body.go, slowclient.go
 //	TestCooldown     cooldown.go
 //	TestReplay       replay.go, replay_http.go, fingerprint.go, upload.go

@@ -33,6 +33,8 @@ type HTTP struct {
 	ReadsPlusAsSpace bool
 	// Accessors are the usual ways of its handlers to read a value.
 	Accessors []Accessor
+	// Binders are the usual ways of its handlers to fill a struct from a JSON body.
+	Binders []Binder
 	// Buffered is set for a framework that is not built on net/http and sends a response only after
 	// its handler has returned. It neither streams nor sniffs, and an error replaces the response.
 	Buffered bool

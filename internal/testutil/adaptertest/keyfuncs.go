@@ -4,9 +4,9 @@ import "net/http"
 
 // Key describes a key function independently of the adapter.
 type Key struct {
-	From   string // "param", "query", "header", "cookie", "form", "json", "body", "jsonhash", "named", "join", "int", "uuid", "custom"
+	From   string // "param", "query", "header", "cookie", "form", "json", "body", "jsonhash", "named", "join", "int", "uuid", "optional", "custom"
 	Name   string
-	Of     []Key // the arguments of "named", "join", "int" and "uuid"
+	Of     []Key // the arguments of "named", "join", "int", "uuid" and "optional"
 	Custom func(*http.Request) (string, error)
 }
 
@@ -14,7 +14,7 @@ type Key struct {
 // adapter_test.go.
 type Keys[K any] struct {
 	Param, Query, Header, Cookie, Form, JSON func(name string) K
-	Int, UUID                                func(key K) K
+	Int, UUID, Optional                      func(key K) K
 	BodyHash, JSONHash                       func() K
 	Named                                    func(name string, key K) K
 	Join                                     func(keys ...K) K
@@ -37,6 +37,8 @@ func (ks Keys[K]) Make(k Key) K {
 		return ks.Int(parts[0])
 	case "uuid":
 		return ks.UUID(parts[0])
+	case "optional":
+		return ks.Optional(parts[0])
 	case "named":
 		return ks.Named(k.Name, parts[0])
 	case "join":

@@ -44,7 +44,7 @@ func NetHTTPKeys(param func(name string) httplock.KeyFunc) Keys[httplock.KeyFunc
 	return Keys[httplock.KeyFunc]{
 		Param: param, Query: httplock.Query, Header: httplock.Header, Cookie: httplock.Cookie,
 		Form: httplock.Form, JSON: httplock.JSON, BodyHash: httplock.BodyHash, Named: httplock.Named, Join: httplock.Join,
-		Int: httplock.Int, UUID: httplock.UUID, JSONHash: httplock.JSONHash,
+		Int: httplock.Int, UUID: httplock.UUID, JSONHash: httplock.JSONHash, Optional: httplock.Optional,
 		Custom: func(key func(*http.Request) (string, error)) httplock.KeyFunc { return key },
 	}
 }

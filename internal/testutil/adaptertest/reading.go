@@ -47,6 +47,9 @@ func (w rawRequest) request() (*http.Request, error) {
 var ambiguousRequests = []rawRequest{
 	{"POST", "7", "", "application/json", "", `{"order":"1"}`},
 	{"POST", "7", "", "application/xml", "", `{"order":"1","x":"<r><Order>42</Order></r>"}`},
+	{"POST", "7", "", "application/xml", "", flatWithXML},
+	{"POST", "7", "", "application/xml", "", nestedWithXML},
+	{"POST", "7", "", "application/json", "", `{"order_id":"42","order":{"id":"42"}}`},
 	{"POST", "7", "", "application/x-www-form-urlencoded", "", `{"order":"1","x":"&Order=42&"}`},
 	{"POST", "7", "order=42", "text/plain", "", `{"order":"1"}`},
 	{"POST", "7", "order=42", "Application/JSON", "", `{"order":"1"}`},
@@ -77,8 +80,8 @@ func multipartOf(fields ...string) string {
 	return text + "--b--\r\n"
 }
 
-// RunReading checks with random requests that the key is what the handler reads, in every way of
-// reading it, and that a request that names one order is not rejected.
+// RunReading checks with random requests that the key is what each accessor reads under the key's
+// name, and that a request that names one order is not rejected.
 func RunReading(t *testing.T, h HTTP) {
 	discardLogs(t)
 	read := newReadingCheck(t, h)
@@ -107,18 +110,30 @@ func RunReading(t *testing.T, h HTTP) {
 	}
 }
 
-// FuzzReading checks that the key is what the handler reads.
+// FuzzReading checks that the key is what each accessor reads, and what each advised binder gets.
 func FuzzReading(f *testing.F, h HTTP) {
 	for _, w := range ambiguousRequests {
 		f.Add(w.method, w.path, w.query, w.contentType, w.cookie, w.body)
 	}
 	f.Fuzz(func(t *testing.T, method, path, query, contentType, cookie, body string) {
 		discardLogs(t)
-		newReadingCheck(t, h)(t, rawRequest{method, path, query, contentType, cookie, body})
+		w := rawRequest{method, path, query, contentType, cookie, body}
+		newReadingCheck(t, h)(t, w)
+		checkAdvisedBinders(t, h, w)
 	})
 }
 
 var methods = []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", methodQuery}
+
+// mountForAllMethods returns a service that handles a rawRequest under key.
+func (h HTTP) mountForAllMethods(t *testing.T, key Key, locker *keyRecorder, handler func(http.ResponseWriter, *http.Request) error) http.Handler {
+	var routes []Route
+	for _, method := range methods {
+		routes = append(routes, Route{Method: method, Path: "/o/:order", Key: key,
+			Options: HTTPOptions{Options: Options{Locker: locker}}, Handler: handler})
+	}
+	return h.mount(t, routes...)
+}
 
 // newReadingCheck returns a function that sends a request to every pair of a key function and a way of
 // reading, compares key and value, and returns the key functions that admitted the request.
@@ -136,13 +151,8 @@ func newReadingCheck(t *testing.T, h HTTP) func(*testing.T, rawRequest) []string
 	for _, way := range h.Accessors {
 		way = failingOnMissing(t, way)
 		for from := range strings.FieldsSeq(way.With) {
-			var routes []Route
-			for _, method := range methods {
-				routes = append(routes, Route{Method: method, Path: "/o/:order", Key: Key{From: from, Name: "order"},
-					Options: HTTPOptions{Options: Options{Locker: locker}},
-					Handler: func(_ http.ResponseWriter, r *http.Request) error { found, failed = way.Read(r); return nil }})
-			}
-			pairs = append(pairs, pair{from, way, h.mount(t, routes...)})
+			read := func(_ http.ResponseWriter, r *http.Request) error { found, failed = way.Read(r); return nil }
+			pairs = append(pairs, pair{from, way, h.mountForAllMethods(t, Key{From: from, Name: "order"}, locker, read)})
 		}
 	}
 	return func(t *testing.T, w rawRequest) (admitted []string) {

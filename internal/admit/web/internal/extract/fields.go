@@ -18,8 +18,10 @@ import (
 // chooses. encoding/json and echo ignore letter case. A client that sends one order here and
 // another there could have the first locked and the second processed.
 //
-// So Query, Form and JSON share one rule: the value must be present where the key function looks,
-// and every other place that a handler might read must have the same value or none.
+// So a handler must read the value as the key function does; see docs/keys.md. As a safety net,
+// Query, Form and JSON require the value where they look, and reject a request whose query and body
+// disagree. They know only the key's name and the Content-Type, not the handler's struct or parser.
+// So they miss a field OrderID for the key order_id, and Query misses JSON that is sent as text.
 
 // field is a name that a request can set in several places.
 type field struct {
@@ -72,7 +74,7 @@ func Form(name string) Value {
 }
 
 // resolve returns the value of f. own are its values where the key function looks, and others are
-// those in all other places.
+// those in the other places that it checks.
 func (f field) resolve(own, others []string) (string, error) {
 	if !slices.ContainsFunc(own, func(value string) bool { return value != "" }) {
 		return "", admit.MissingHere(f.what, others)
@@ -97,8 +99,8 @@ func (f field) inValues(values url.Values) (found []string) {
 	return found
 }
 
-// inBody returns the values that a handler could bind to f from the body, going by its
-// Content-Type. A body of any other type is not read.
+// inBody returns the values that the body has under the name of f, going by its Content-Type. A
+// body of formatOther is not read.
 func (f field) inBody(r *http.Request) ([]string, error) {
 	format := formatOf(r)
 	if format == formatOther || r.ContentLength == 0 {

@@ -18,7 +18,7 @@ import (
 type bodyFormat uint8
 
 const (
-	formatOther bodyFormat = iota // no framework binds it
+	formatOther bodyFormat = iota // not compared with the key
 	formatURLEncoded
 	formatMultipart
 	formatJSON
@@ -47,8 +47,10 @@ var boundTypes = map[string]bodyFormat{
 
 // formatOf returns the format in which net/http, gin or echo would bind the body. Letter case is
 // ignored for forms by net/http, and for JSON and XML by echo from v5.5.0 on. Only gin binds the other
-// formats, and only in lower case. None of them binds a type such as application/merge-patch+json, so
-// such a body cannot replace a query parameter.
+// formats, and only in lower case.
+//
+// Any other type is formatOther, although a handler may still parse its body: json.Decoder ignores
+// the type, and echo 4.12.0 matches it by prefix, so it binds application/json-patch+json.
 func formatOf(r *http.Request) bodyFormat {
 	mediaType := reqbody.MediaType(r)
 	switch format := boundTypes[strings.ToLower(mediaType)]; format {
@@ -57,6 +59,20 @@ func formatOf(r *http.Request) bodyFormat {
 	default:
 		return boundTypes[mediaType]
 	}
+}
+
+// hasExactJSONType reports whether the Content-Type is application/json as gin reads it: in lower
+// case, and ended only by a space or a semicolon. With another spelling gin binds the query.
+func hasExactJSONType(r *http.Request) bool {
+	rest, found := strings.CutPrefix(r.Header.Get("Content-Type"), "application/json")
+	return found && (rest == "" || rest[0] == ' ' || rest[0] == ';')
+}
+
+// hasXMLType reports whether the Content-Type begins with an XML type, in any letter case. A prefix
+// is enough, because echo 4.12.0 also binds a type such as application/xml-dtd.
+func hasXMLType(r *http.Request) bool {
+	mediaType := strings.ToLower(reqbody.MediaType(r))
+	return strings.HasPrefix(mediaType, "application/xml") || strings.HasPrefix(mediaType, "text/xml")
 }
 
 // decodedBody is [reqbody.Bytes] for callers that parse it. It rejects a body that is still compressed,
@@ -96,11 +112,10 @@ func isCompressed(r *http.Request, body []byte) bool {
 	return false
 }
 
-// inXML returns the values that encoding/xml could bind to f: those of the root element's
-// attributes and children. A syntax error ends the search, as it ends the handler's decoding.
+// inXML returns the values of the root element's attributes and children that are named like f.
+// A syntax error ends the search, as it ends the handler's decoding.
 func (f field) inXML(body []byte) ([]string, error) {
-	decoder := xml.NewDecoder(bytes.NewReader(body))
-	decoder.CharsetReader = func(_ string, input io.Reader) (io.Reader, error) { return input, nil }
+	decoder := newXMLDecoder(body)
 
 	var values []string
 	var text []byte // of the current child, if it is named like f
@@ -132,6 +147,27 @@ func (f field) inXML(body []byte) ([]string, error) {
 			depth--
 		}
 	}
+}
+
+// hasXMLElement reports whether encoding/xml finds an element in body before any syntax error.
+func hasXMLElement(body []byte) bool {
+	decoder := newXMLDecoder(body)
+	for {
+		token, err := nextXMLToken(decoder, body)
+		if err != nil {
+			return false
+		}
+		if _, isElement := token.(xml.StartElement); isElement {
+			return true
+		}
+	}
+}
+
+// newXMLDecoder returns a decoder that accepts any declared encoding, as a handler's might.
+func newXMLDecoder(body []byte) *xml.Decoder {
+	decoder := xml.NewDecoder(bytes.NewReader(body))
+	decoder.CharsetReader = func(_ string, input io.Reader) (io.Reader, error) { return input, nil }
+	return decoder
 }
 
 // longTagMu is held while a tag with very many attributes is parsed. encoding/xml allocates 50 times

@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/latchkit/latchkit/internal/admit"
-	"github.com/latchkit/latchkit/internal/admit/web/internal/reqbody"
 )
 
 // JSON reads a string or a number from a JSON body. The path lists member names and array indexes,
@@ -37,17 +36,24 @@ func JSON(path string) Value {
 			return "", err
 		}
 
+		// encoding/xml skips the text before the first element, so Bind would read an element inside a
+		// JSON string. It fills fields by their Go names, which are unknown here, so any element counts.
+		isXML := hasXMLType(r)
+		if isXML && hasXMLElement(body) {
+			return "", unsupported("the Content-Type says XML, and an XML element in the body might give " + f.what +
+				" another value; send it as application/json")
+		}
+
 		// Bind then takes the value from the body. A query parameter that is named like the end of the
-		// path, such as "id", means something else. The spelling of the type matters, because gin binds
-		// Application/JSON from the query.
-		isBoundFromBody := reqbody.MediaType(r) == "application/json" && r.Method != http.MethodGet && len(values) > 0 && values[0] != ""
+		// path, such as "id", means something else.
+		isBoundFromBody := hasExactJSONType(r) && r.Method != http.MethodGet && len(values) > 0 && values[0] != ""
 		if len(names) > 1 && isBoundFromBody {
 			return f.resolve(values, nil)
 		}
 
 		inQuery := f.inQuery(r)
 		others := inQuery
-		if formatOf(r) != formatJSON {
+		if !isXML && formatOf(r) != formatJSON {
 			inBody, err := f.inBody(r)
 			if err != nil {
 				return "", err
