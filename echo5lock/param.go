@@ -10,6 +10,9 @@ import (
 // not depend on how the client escaped the path. It differs from c.Param where echo leaves the
 // value escaped. The name "*" selects the rest of the path.
 //
+// In the handler, read the id with c.Param, and leave it out of the struct for c.Bind. The body is
+// not checked, so it can name another order than the one that is locked.
+//
 // If the route does not declare the parameter, the response is 500 and the mistake is logged.
 // The same happens in a middleware added by Pre, which runs before the router.
 func Param(name string) KeyFunc {

@@ -21,6 +21,9 @@ func By(key KeyFunc, opts ...Option) echo.MiddlewareFunc {
 // ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
 // whose key must name a submission.
 //
+// In the handler, read the id with c.Param, and leave it out of the struct for c.Bind. The body is
+// not checked, so it can name another order than the one that is locked.
+//
 // By default a client that leaves cancels the handler's context, as it does without a lock; see
 // [WithDetached].
 func ByParam(name string, opts ...Option) echo.MiddlewareFunc {

@@ -15,20 +15,24 @@ import (
 // An error or an empty key results in 400, and the text of your error is not shown to the client.
 // A KeyFunc is called concurrently.
 //
-// The key functions of this package return "name:value", where the value is the one that the
-// handler reads. They reject a request that gives the name different values, for example one in the
-// query and another in the body, and a key longer than 4 KiB. They escape colons, backslashes and
-// braces in the value, so a client can neither reach another name nor choose a Redis Cluster slot.
-// The result of your own function is used as it is. Wrap it in [Named] to have it escaped.
+// The handler must read the value as the key function does, and reject an empty one. Otherwise a
+// client can lock one order and have another bound; see [Lock what the handler uses].
+//
+// The key functions of this package return "name:value", and reject a key longer than 4 KiB. They
+// escape colons, backslashes and braces in the value, so a client can neither reach another name nor
+// choose a Redis Cluster slot. The result of your own function is used as it is. Wrap it in [Named]
+// to have it escaped.
+//
+// [Lock what the handler uses]: https://github.com/latchkit/latchkit/blob/main/docs/keys.md#lock-what-the-handler-uses
 type KeyFunc func(c *gin.Context) (string, error)
 
 // Header returns a key function for a header. An Idempotency-Key may be quoted, as in the IETF
 // draft, or bare.
 func Header(name string) KeyFunc { return web.Keyed(name, onRequest(web.Header(name))) }
 
-// Query returns a key function for a query parameter. If the body is of a type that handlers bind,
-// such as a form or JSON, it is buffered too (see [WithMaxBody]) and must not give the name a
-// different value.
+// Query returns a key function for a query parameter. The handler must read it from the query too.
+// As a safety net, a body whose Content-Type is one that handlers bind, such as a form or JSON, is
+// buffered (see [WithMaxBody]) and must not give the name a different value.
 func Query(name string) KeyFunc { return web.Keyed(name, onBody(web.Query(name))) }
 
 // Cookie returns a key function for a cookie. The value is unescaped as c.Cookie does it.
@@ -55,6 +59,9 @@ func Form(name string) KeyFunc { return web.Keyed(name, onBody(web.Form(name))) 
 // and array indexes, separated by dots: "order.id" or "events.0.id". Names match in any letter case,
 // as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
 // handler can still read the whole body. See [WithMaxBody].
+//
+// In the handler, decode the body into a struct with ShouldBindJSON, and reject an empty value.
+// ShouldBind and Bind let the client choose another parser, which can find another value.
 //
 // [Keys] has the rules for other places that name the value, and for very large numbers.
 //
@@ -106,7 +113,8 @@ func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
 
 // Optional lets a request pass without a lock if the value of key is absent or empty. Your own
 // function says so by returning "" and no error. An invalid or ambiguous value still gets 400, and so
-// does a value in the wrong place, such as in the body for [Query]. The keys are those of key.
+// does a value in another place that key checks, such as a form for [Query]. The keys are those of
+// key.
 //
 // A [Join] reads its optional parts first. If one is absent, the request passes and the other parts
 // are not called. In [WithFingerprint] an absent value selects the default fingerprint.

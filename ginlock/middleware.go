@@ -23,6 +23,9 @@ func By(key KeyFunc, opts ...Option) gin.HandlerFunc {
 // ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
 // whose key must name a submission.
 //
+// In the handler, read the id with c.Param, or with ShouldBindUri into a separate struct. The body
+// is not checked, so it can name another order than the one that is locked.
+//
 // By default a client that leaves cancels the handler's context, as it does without a lock; see
 // [WithDetached].
 func ByParam(name string, opts ...Option) gin.HandlerFunc {

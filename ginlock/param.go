@@ -12,6 +12,9 @@ import (
 // not depend on how the client escaped the path. That also holds if UnescapePathValues is off and
 // c.Param returns the escaped value.
 //
+// In the handler, read the id with c.Param, or with ShouldBindUri into a separate struct. The body
+// is not checked, so it can name another order than the one that is locked.
+//
 // If the route does not declare the parameter, the response is 500 and the mistake is logged.
 func Param(name string) KeyFunc {
 	return web.Param(name, func(c *gin.Context) web.PathParam {

@@ -11,6 +11,9 @@ import (
 // Param returns a key function for a path parameter of [http.ServeMux]: {name} or {name...}. The
 // value does not depend on how the client escaped the path. For other routers see [URLParam].
 //
+// In the handler, read the id with r.PathValue, and leave it out of the struct for the body. The
+// body is not checked, so it can name another order than the one that is locked.
+//
 // If the route does not declare the parameter, the response is 500 and the mistake is logged.
 // The same happens if the middleware wraps the router, because parameters are not set yet there.
 func Param(name string) KeyFunc {

@@ -14,18 +14,26 @@ import (
 // An error or an empty key results in 400, and the text of your error is not shown to the client.
 // A KeyFunc is called concurrently. Its result is copied, so it may be one of fiber's reused strings.
 //
-// The key functions of this package return "name:value", where the value is the one that the
-// handler reads. They reject a request that gives the name different values, for example one in the
-// query and another in the body, and a key longer than 4 KiB. They escape colons, backslashes and
-// braces in the value, so a client can neither reach another name nor choose a Redis Cluster slot.
-// The result of your own function is used as it is. Wrap it in [Named] to have it escaped.
+// The handler must read the value as the key function does, and reject an empty one. Otherwise a
+// client can lock one order and have another bound; see [Lock what the handler uses].
 //
-// order[]=7 and order=7; count as values of order, and get 400 if they differ from the key.
+// The key functions of this package return "name:value", and reject a key longer than 4 KiB. They
+// escape colons, backslashes and braces in the value, so a client can neither reach another name nor
+// choose a Redis Cluster slot. The result of your own function is used as it is. Wrap it in [Named]
+// to have it escaped.
+//
+// For [Query], [Form] and [JSON], order[]=7 and order=7; count as values of order, and get 400 if
+// they differ from the key.
+//
+// [Lock what the handler uses]: https://github.com/latchkit/latchkit/blob/main/docs/keys.md#lock-what-the-handler-uses
 type KeyFunc func(c fiber.Ctx) (string, error)
 
 // Param returns a key function for a path parameter; "*" is the first wildcard. The value is decoded
 // exactly once, so it does not depend on how the client escaped the path. c.Params leaves that to the
 // handler unless the app has UnescapePath.
+//
+// In the handler, read the id with c.Params, and leave it out of the struct for the body. The body
+// is not checked, so it can name another order than the one that is locked.
 //
 // On a group or the app it reads the parameter of the route that will handle the request. A parameter
 // that the route does not declare results in 500 and is logged.
@@ -35,9 +43,10 @@ func Param(name string) KeyFunc { return web.Param(name, param(name)) }
 // draft, or bare.
 func Header(name string) KeyFunc { return web.Keyed(name, header(name)) }
 
-// Query returns a key function for a query parameter. If the body is of a type that handlers bind,
-// such as a form or JSON, it is buffered too (see [WithMaxBody]) and must not give the name a
-// different value. A CBOR body gets 415, and so does a compressed one that Bind parses.
+// Query returns a key function for a query parameter. The handler must read it from the query too.
+// As a safety net, a body whose Content-Type is one that handlers bind, such as a form or JSON, is
+// buffered (see [WithMaxBody]) and must not give the name a different value. A CBOR body gets 415,
+// and so does a compressed one that Bind parses.
 func Query(name string) KeyFunc {
 	read := uncompressed(web.Query(name), isBoundType)
 	return web.Keyed(name, field("query parameter "+strconv.Quote(name), read, name))
@@ -57,6 +66,9 @@ func Form(name string) KeyFunc {
 // and array indexes, separated by dots: "order.id" or "events.0.id". Names match in any letter case,
 // as in encoding/json, and 42 and 42.0 are the same key. The Content-Type need not say JSON. The
 // handler can still read the whole body. See [WithMaxBody]. A compressed body gets 415.
+//
+// In the handler, decode the body into a struct with c.Bind().JSON, and reject an empty value.
+// Bind().Body lets the client choose another parser, which can find another value.
 //
 // [Keys] has the rules for other places that name the value, and for very large numbers.
 //
@@ -111,7 +123,8 @@ func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
 
 // Optional lets a request pass without a lock if the value of key is absent or empty. Your own
 // function says so by returning "" and no error. An invalid or ambiguous value still gets 400, and so
-// does a value in the wrong place, such as in the body for [Query]. The keys are those of key.
+// does a value in another place that key checks, such as a form for [Query]. The keys are those of
+// key.
 //
 // A [Join] reads its optional parts first. If one is absent, the request passes and the other parts
 // are not called. In [WithFingerprint] an absent value selects the default fingerprint.
