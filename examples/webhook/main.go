@@ -108,7 +108,7 @@ type event struct {
 func bookPayment(db *store) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var e event
-		if err := json.NewDecoder(r.Body).Decode(&e); err != nil {
+		if err := json.NewDecoder(r.Body).Decode(&e); err != nil || e.Payment == "" {
 			http.Error(w, "not an event", http.StatusBadRequest)
 			return
 		}

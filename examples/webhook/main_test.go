@@ -100,9 +100,22 @@ func TestService_FailedReadRunsAgain(t *testing.T) {
 	})
 }
 
+// The lock finds the payment in the second JSON value, but the handler decodes only the first.
+func TestService_RejectsAnEmptyPayment(t *testing.T) {
+	handler := service(locktest.New(t), &store{failOnce: "pay_2"})
+	got := serveSigned(handler, []byte(`{"id":"evt_1","amount":10}{"payment":"pay_1"}`))
+	if want := "400 not an event"; got != want {
+		t.Errorf("the delivery got %q, want %q", got, want)
+	}
+}
+
 // serveEvent passes a signed event for the payment pay_1 to handler, and describes the response.
 func serveEvent(handler http.Handler, id string) string {
 	body := fmt.Appendf(nil, `{"id":%q,"payment":"pay_1","amount":10,"sent_at":%q}`, id, time.Now().Format(time.RFC3339))
+	return serveSigned(handler, body)
+}
+
+func serveSigned(handler http.Handler, body []byte) string {
 	request, response := httptest.NewRequest(http.MethodPost, "/", bytes.NewReader(body)), httptest.NewRecorder()
 	request.Header.Set("Signature", sign(body))
 
