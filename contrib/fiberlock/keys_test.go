@@ -53,6 +53,7 @@ func TestKeys_FiberReadsMoreThanNetHTTP(t *testing.T) {
 		{target: "/form", contentType: twoBoundaries, body: part("a", "42") + part("b", "7"), want: 200},
 		{target: "/form", contentType: formType, body: "order=42&order[]=7", want: 400},
 		{target: "/json?order[id]=7", contentType: "application/json", body: `{"order":{"id":42}}`, want: 400},
+		{target: "/json", contentType: "application/soap+xml", body: `{"order":{"id":42},"x":"<r/>"}`, want: 415},
 		{target: "/cookie", header: []string{"Cookie", "order=42; Order=7"}, want: 400},
 	} {
 		got := s.do(cmp.Or(c.method, "POST"), c.target, strings.NewReader(c.body), append(c.header, "Content-Type", c.contentType)...)
