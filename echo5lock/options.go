@@ -60,7 +60,8 @@ func WithReplay(keep time.Duration) Option {
 
 // WithMaxReplay sets the largest body that [WithReplay] stores; the default is 64 KiB. A larger
 // response is sent in full, and a retry is told that the request is completed. With 0 no response is
-// stored. An outer [Idempotency] still stores it, unless its [WithSkipper] exempts the route.
+// stored. An outer [Idempotency] still stores the response, unless its [WithSkipper] exempts the
+// route.
 func WithMaxReplay(n int) Option {
 	admit.RequireBytes("WithMaxReplay", int64(n), 0)
 	return func(m *middleware) { m.MaxReplay = n }

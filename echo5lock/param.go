@@ -11,7 +11,7 @@ import (
 // value escaped. The name "*" selects the rest of the path.
 //
 // In the handler, read the id with c.Param, and leave it out of the struct for c.Bind. The body is
-// not checked, so it can name another order than the one that is locked.
+// not checked, so it can name an order that is not locked.
 //
 // If the route does not declare the parameter, the response is 500 and the mistake is logged.
 // The same happens in a middleware added by Pre, which runs before the router.

@@ -22,7 +22,7 @@ func By(key KeyFunc, opts ...Option) echo.MiddlewareFunc {
 // whose key must name a submission.
 //
 // In the handler, read the id with c.Param, and leave it out of the struct for c.Bind. The body is
-// not checked, so it can name another order than the one that is locked.
+// not checked, so it can name an order that is not locked.
 //
 // By default a client that leaves cancels the handler's context, as it does without a lock; see
 // [WithDetached].

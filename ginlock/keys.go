@@ -16,12 +16,12 @@ import (
 // A KeyFunc is called concurrently.
 //
 // The handler must read the value as the key function does, and reject an empty one. Otherwise a
-// client can lock one order and have another bound; see [Lock what the handler uses].
+// client can lock order 42 while the handler works on 43. See [Lock what the handler uses].
 //
-// The key functions of this package return "name:value", and reject a key longer than 4 KiB. They
-// escape colons, backslashes and braces in the value, so a client can neither reach another name nor
-// choose a Redis Cluster slot. The result of your own function is used as it is. Wrap it in [Named]
-// to have it escaped.
+// The key functions of this package return "name:value", and reject a key longer than 4 KiB, or a
+// name that is repeated with different values where they read it. They escape colons, backslashes
+// and braces in the value, so a client can neither reach another name nor choose a Redis Cluster
+// slot. The result of your own function is used as it is. Wrap it in [Named] to have it escaped.
 //
 // [Lock what the handler uses]: https://github.com/latchkit/latchkit/blob/main/docs/keys.md#lock-what-the-handler-uses
 type KeyFunc func(c *gin.Context) (string, error)
@@ -51,8 +51,8 @@ func Cookie(name string) KeyFunc {
 	})
 }
 
-// Form returns a key function for a field of a URL-encoded or multipart body. The handler can still
-// read the whole body. See [WithMaxBody].
+// Form returns a key function for a field of a URL-encoded or multipart body. In the handler, read
+// the field with c.PostForm. The whole body remains readable. See [WithMaxBody].
 func Form(name string) KeyFunc { return web.Keyed(name, onBody(web.Form(name))) }
 
 // JSON returns a key function for a string or number in a JSON body. The path lists member names
@@ -112,9 +112,9 @@ func Named(name string, key KeyFunc) KeyFunc { return web.Named(name, key) }
 func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
 
 // Optional lets a request pass without a lock if the value of key is absent or empty. Your own
-// function says so by returning "" and no error. An invalid or ambiguous value still gets 400, and so
-// does a value in another place that key checks, such as a form for [Query]. The keys are those of
-// key.
+// function says so by returning "" and no error. An invalid or ambiguous value still gets 400, and
+// so does a value in another place that key checks, such as a form for [Query]. The keys are those
+// of key. A handler that reads an empty value must leave the resource alone.
 //
 // A [Join] reads its optional parts first. If one is absent, the request passes and the other parts
 // are not called. In [WithFingerprint] an absent value selects the default fingerprint.

@@ -24,7 +24,7 @@ func By(key KeyFunc, opts ...Option) gin.HandlerFunc {
 // whose key must name a submission.
 //
 // In the handler, read the id with c.Param, or with ShouldBindUri into a separate struct. The body
-// is not checked, so it can name another order than the one that is locked.
+// is not checked, so it can name an order that is not locked.
 //
 // By default a client that leaves cancels the handler's context, as it does without a lock; see
 // [WithDetached].

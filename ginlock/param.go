@@ -13,7 +13,7 @@ import (
 // c.Param returns the escaped value.
 //
 // In the handler, read the id with c.Param, or with ShouldBindUri into a separate struct. The body
-// is not checked, so it can name another order than the one that is locked.
+// is not checked, so it can name an order that is not locked.
 //
 // If the route does not declare the parameter, the response is 500 and the mistake is logged.
 func Param(name string) KeyFunc {

@@ -31,9 +31,9 @@
 //
 // Every rejection has an ErrorInfo with [ErrorDomain] and a reason. After [ReasonBusy] the handler
 // has not run, unless it returned that status itself, from [ErrorOf] or another service. After
-// [ReasonLeaseLost] it has run, perhaps in part. That status replaces the handler's error only if
-// the error is a cancellation or reports the loss. No status contains a key or an error of the
-// backend. On the server, errors.Is matches a rejection with the errors of package core.
+// [ReasonLeaseLost] it has run, perhaps in part. The latter replaces the handler's error only if the
+// error is a cancellation or reports the loss. No status contains a key or an error of the backend.
+// On the server, errors.Is matches a rejection with the errors of package core.
 //
 // # Streams
 //

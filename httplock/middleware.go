@@ -20,7 +20,7 @@ func By(key KeyFunc, opts ...Option) func(http.Handler) http.Handler {
 // whose key must name a submission.
 //
 // In the handler, read the id with r.PathValue, and leave it out of the struct for the body. The
-// body is not checked, so it can name another order than the one that is locked.
+// body is not checked, so it can name an order that is not locked.
 //
 // By default a client that leaves cancels the handler's context, as it does without a lock; see
 // [WithDetached].

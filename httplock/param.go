@@ -12,7 +12,7 @@ import (
 // value does not depend on how the client escaped the path. For other routers see [URLParam].
 //
 // In the handler, read the id with r.PathValue, and leave it out of the struct for the body. The
-// body is not checked, so it can name another order than the one that is locked.
+// body is not checked, so it can name an order that is not locked.
 //
 // If the route does not declare the parameter, the response is 500 and the mistake is logged.
 // The same happens if the middleware wraps the router, because parameters are not set yet there.
@@ -23,6 +23,9 @@ func Param(name string) KeyFunc {
 // URLParam returns a key function that reads a path parameter through the router's own function:
 //
 //	httplock.By(httplock.URLParam("order", chi.URLParam))
+//
+// In the handler, read the id with the same function, and leave it out of the struct for the body.
+// The body is not checked, so it can name an order that is not locked.
 //
 // get must behave like chi's: it returns the value as it is in r.URL.RawPath if that is set, and
 // decoded otherwise. URLParam decodes the former, so the value does not depend on how the client

@@ -15,12 +15,12 @@ import (
 // A KeyFunc is called concurrently. Its result is copied, so it may be one of fiber's reused strings.
 //
 // The handler must read the value as the key function does, and reject an empty one. Otherwise a
-// client can lock one order and have another bound; see [Lock what the handler uses].
+// client can lock order 42 while the handler works on 43. See [Lock what the handler uses].
 //
-// The key functions of this package return "name:value", and reject a key longer than 4 KiB. They
-// escape colons, backslashes and braces in the value, so a client can neither reach another name nor
-// choose a Redis Cluster slot. The result of your own function is used as it is. Wrap it in [Named]
-// to have it escaped.
+// The key functions of this package return "name:value", and reject a key longer than 4 KiB, or a
+// name that is repeated with different values where they read it. They escape colons, backslashes
+// and braces in the value, so a client can neither reach another name nor choose a Redis Cluster
+// slot. The result of your own function is used as it is. Wrap it in [Named] to have it escaped.
 //
 // For [Query], [Form] and [JSON], order[]=7 and order=7; count as values of order, and get 400 if
 // they differ from the key.
@@ -33,7 +33,7 @@ type KeyFunc func(c fiber.Ctx) (string, error)
 // handler unless the app has UnescapePath.
 //
 // In the handler, read the id with c.Params, and leave it out of the struct for the body. The body
-// is not checked, so it can name another order than the one that is locked.
+// is not checked, so it can name an order that is not locked.
 //
 // On a group or the app it reads the parameter of the route that will handle the request. A parameter
 // that the route does not declare results in 500 and is logged.
@@ -55,8 +55,9 @@ func Query(name string) KeyFunc {
 // Cookie returns a key function for a cookie.
 func Cookie(name string) KeyFunc { return web.Keyed(name, cookie(name)) }
 
-// Form returns a key function for a field of a URL-encoded or multipart body. The handler can still
-// read the whole body. See [WithMaxBody]. A compressed body gets 415.
+// Form returns a key function for a field of a URL-encoded or multipart body. In the handler, read
+// the field with c.FormValue. The whole body remains readable. See [WithMaxBody]. A compressed body
+// gets 415.
 func Form(name string) KeyFunc {
 	read := uncompressed(web.Form(name), anyType)
 	return web.Keyed(name, field("form field "+strconv.Quote(name), read, name))
@@ -122,9 +123,9 @@ func Named(name string, key KeyFunc) KeyFunc { return web.Named(name, key) }
 func Join(keys ...KeyFunc) KeyFunc { return web.Join(keys) }
 
 // Optional lets a request pass without a lock if the value of key is absent or empty. Your own
-// function says so by returning "" and no error. An invalid or ambiguous value still gets 400, and so
-// does a value in another place that key checks, such as a form for [Query]. The keys are those of
-// key.
+// function says so by returning "" and no error. An invalid or ambiguous value still gets 400, and
+// so does a value in another place that key checks, such as a form for [Query]. The keys are those
+// of key. A handler that reads an empty value must leave the resource alone.
 //
 // A [Join] reads its optional parts first. If one is absent, the request passes and the other parts
 // are not called. In [WithFingerprint] an absent value selects the default fingerprint.

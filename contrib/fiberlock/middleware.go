@@ -22,7 +22,7 @@ func By(key KeyFunc, opts ...Option) fiber.Handler {
 // whose key must name a submission.
 //
 // In the handler, read the id with c.Params, and leave it out of the struct for the body. The body
-// is not checked, so it can name another order than the one that is locked.
+// is not checked, so it can name an order that is not locked.
 func ByParam(name string, opts ...Option) fiber.Handler {
 	m := newMiddleware(Param(name), opts)
 	m.RequireSubmission("fiberlock", name)
