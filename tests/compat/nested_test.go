@@ -10,7 +10,7 @@ import (
 )
 
 // nestedReleases are the releases whose nested modules can be installed.
-var nestedReleases = []string{sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease, lateCompletionsRelease, laggingNodesRelease, typeCaseRelease}
+var nestedReleases = []string{sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease, lateCompletionsRelease, laggingNodesRelease, typeCaseRelease, xmlInJSONRelease}
 
 // nestedDirs are the modules that peer/nested.go uses.
 var nestedDirs = []string{"echo5lock", "contrib/connectlock", "contrib/fiberlock", "contrib/gocronlock"}
