@@ -99,6 +99,31 @@ func TestKeys_TwoSpellingsAndBrackets(t *testing.T) {
 	}
 }
 
+// Int and UUID forgive only another spelling, so a query that agrees with the JSON must not lift its 415.
+func TestKeys_CanonicalRejectsXMLInsideJSON(t *testing.T) {
+	for name, kind := range map[string]struct {
+		canonical func(fiberlock.KeyFunc) fiberlock.KeyFunc
+		value     string
+	}{
+		"Int":  {fiberlock.Int, "42"},
+		"UUID": {fiberlock.UUID, "8e03978e-40d5-43e8-bc93-6894a57f9324"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			app, locker := fiber.New(), fiberlock.WithLocker(locktest.New(t))
+			app.Post("/", fiberlock.By(kind.canonical(fiberlock.JSON("order_id")), locker), showKeyAndOrder((*fiber.Bind).Body))
+			s := serve(t, app)
+
+			body := `{"order_id":"` + kind.value + `","note":"<r><OrderID>7</OrderID></r>"}`
+			for contentType, want := range map[string]int{"application/xml": http.StatusUnsupportedMediaType, "application/json": http.StatusOK} {
+				got := s.do("POST", "/?order_id="+kind.value, strings.NewReader(body), "Content-Type", contentType)
+				if got.status != want {
+					t.Errorf("%s: got %d %q, want %d", contentType, got.status, got.body, want)
+				}
+			}
+		})
+	}
+}
+
 func showKeyAndOrder(from func(*fiber.Bind, any) error) fiber.Handler {
 	return func(c fiber.Ctx) error {
 		var payment struct {

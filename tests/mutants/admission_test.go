@@ -152,4 +152,9 @@ var admissionMutants = []mutant{
 				"func (h hiddenCause) Error() string { return h.text }\nfunc (h hiddenCause) Unwrap() error { return h.err }\n\n// reject returns a rejection"}},
 		test{pkg: "tests/rpc", name: "TestErrorOf_Statuses/busy/under_WithReplay"},
 	},
+	{
+		"Int in fiber accepts XML inside JSON",
+		[]edit{{"contrib/fiberlock/fields.go", " && len(keyErr.Values) > 0", ""}},
+		test{pkg: "contrib/fiberlock", name: "TestKeys_CanonicalRejectsXMLInsideJSON"},
+	},
 }
