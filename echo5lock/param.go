@@ -7,11 +7,14 @@ import (
 )
 
 // Param returns a key function for a path parameter. The value is decoded exactly once, so it does
-// not depend on how the client escaped the path. It differs from c.Param where echo leaves the
-// value escaped. The name "*" selects the rest of the path.
+// not depend on how the client escaped the path. The name "*" selects the rest of the path.
+// A wildcard must end the route, or the value is not decoded.
 //
 // In the handler, read the id with c.Param, and leave it out of the struct for c.Bind. The body is
 // not checked, so it can name an order that is not locked.
+//
+// Under the router's default settings, pass the result of c.Param to url.PathUnescape if and only if
+// the request's URL.RawPath is set, or one id can get two locks.
 //
 // If the route does not declare the parameter, the response is 500 and the mistake is logged.
 // The same happens in a middleware added by Pre, which runs before the router.

@@ -24,6 +24,9 @@ func By(key KeyFunc, opts ...Option) echo.MiddlewareFunc {
 // In the handler, read the id with c.Param, and leave it out of the struct for c.Bind. The body is
 // not checked, so it can name an order that is not locked.
 //
+// Under the router's default settings, pass the result of c.Param to url.PathUnescape if and only if
+// the request's URL.RawPath is set, or one id can get two locks.
+//
 // By default a client that leaves cancels the handler's context, as it does without a lock; see
 // [WithDetached].
 func ByParam(name string, opts ...Option) echo.MiddlewareFunc {

@@ -1,6 +1,7 @@
 package httplock_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -391,10 +392,15 @@ func ExampleWithErrorHandler() {
 
 func ExampleURLParam() {
 	// With chi: router.With(httplock.By(httplock.URLParam("order", chi.URLParam))).Post("/orders/{order}/pay", pay)
-	get := func(r *http.Request, _ string) string { return strings.TrimPrefix(r.URL.EscapedPath(), "/orders/") }
+	get := func(r *http.Request, _ string) string {
+		return strings.TrimPrefix(cmp.Or(r.URL.RawPath, r.URL.Path), "/orders/")
+	}
 	handler := httplock.By(httplock.URLParam("order", get), httplock.WithLocker(locks))(showKey)
 	send(handler, httptest.NewRequest(http.MethodPost, "/orders/4%32", nil))
-	// Output: 200 order:42
+	send(handler, httptest.NewRequest(http.MethodPost, "/orders/4%2532", nil))
+	// Output:
+	// 200 order:42
+	// 200 order:4%32
 }
 
 // A handler that uses the core API can reject a request as the middleware would.

@@ -19,6 +19,8 @@ func By(key KeyFunc, opts ...Option) func(http.Handler) http.Handler {
 // ByParam is By(Param(name), opts...). It locks a resource, so it panics if given [WithReplay],
 // whose key must name a submission.
 //
+// On chi, use [URLParam], or an escaped id gets another lock.
+//
 // In the handler, read the id with r.PathValue, and leave it out of the struct for the body. The
 // body is not checked, so it can name an order that is not locked.
 //

@@ -29,11 +29,13 @@ import (
 type KeyFunc func(c fiber.Ctx) (string, error)
 
 // Param returns a key function for a path parameter; "*" is the first wildcard. The value is decoded
-// exactly once, so it does not depend on how the client escaped the path. c.Params leaves that to the
-// handler unless the app has UnescapePath.
+// exactly once, so it does not depend on how the client escaped the path.
 //
 // In the handler, read the id with c.Params, and leave it out of the struct for the body. The body
 // is not checked, so it can name an order that is not locked.
+//
+// Unless the app has UnescapePath, always pass the result of c.Params to url.PathUnescape, or one id
+// can get two locks.
 //
 // On a group or the app it reads the parameter of the route that will handle the request. A parameter
 // that the route does not declare results in 500 and is logged.

@@ -23,6 +23,9 @@ func By(key KeyFunc, opts ...Option) fiber.Handler {
 //
 // In the handler, read the id with c.Params, and leave it out of the struct for the body. The body
 // is not checked, so it can name an order that is not locked.
+//
+// Unless the app has UnescapePath, always pass the result of c.Params to url.PathUnescape, or one id
+// can get two locks.
 func ByParam(name string, opts ...Option) fiber.Handler {
 	m := newMiddleware(Param(name), opts)
 	m.RequireSubmission("fiberlock", name)

@@ -5,6 +5,7 @@ package docs
 // Only the pages and the tests in testdata import these packages. go mod tidy does not look there, and
 // would drop their modules.
 import (
+	_ "github.com/danielgtaylor/huma/v2/adapters/humachi"
 	_ "github.com/danielgtaylor/huma/v2/adapters/humago"
 	_ "github.com/gin-contrib/timeout"
 	_ "github.com/labstack/echo-otel/v5"

@@ -36,7 +36,7 @@ var imports = map[string]string{
 	"fiberlock": module + "/contrib/fiberlock", "fiber": "github.com/gofiber/fiber/v3", "timeout": "github.com/gofiber/fiber/v3/middleware/timeout",
 	"connectlock": module + "/contrib/connectlock", "connect": "connectrpc.com/connect",
 	"gocron": "github.com/go-co-op/gocron/v2", "gocronlock": module + "/contrib/gocronlock",
-	"signal": "os/signal", "syscall": "syscall", "io": "io", "json": "encoding/json", "sync": "sync", "rand": "crypto/rand",
+	"signal": "os/signal", "syscall": "syscall", "io": "io", "json": "encoding/json", "sync": "sync", "rand": "crypto/rand", "url": "net/url",
 	"cron": "github.com/robfig/cron/v3", "miniredis": "github.com/alicebob/miniredis/v2",
 }
 

@@ -1,13 +1,10 @@
 package shop
 
 import (
-	"context"
 	"errors"
 	"net/http"
 	"testing"
 
-	"github.com/danielgtaylor/huma/v2"
-	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"github.com/gin-gonic/gin"
 	"github.com/go-chi/chi/v5"
 	"github.com/gofiber/fiber/v3"
@@ -15,8 +12,6 @@ import (
 	echo5 "github.com/labstack/echo/v5"
 	"github.com/zeromicro/go-zero/core/logx"
 	"github.com/zeromicro/go-zero/rest"
-
-	"github.com/latchkit/latchkit/httplock"
 )
 
 func echoPay(c echo4.Context) error {
@@ -70,9 +65,6 @@ func TestPackageComments_HTTP(t *testing.T) {
 	}
 }
 
-// behind is huma's adapter.
-//docs:block docs/nethttp.md func behind(
-
 func TestFrameworkPages_LockTheOrder(t *testing.T) {
 	startPodsOnRedis(t)
 	for name, newService := range map[string]func(t *testing.T) webClient{
@@ -96,7 +88,7 @@ func TestFrameworkPages_LockTheOrder(t *testing.T) {
 		},
 		"chi": func(t *testing.T) webClient {
 			r, pay := chi.NewRouter(), httpPay
-			//docs:block docs/nethttp.md chi.URLParam
+			//docs:block docs/nethttp.md r.With(
 			return serveWeb(t, r)
 		},
 		"go-zero": func(t *testing.T) webClient {
@@ -107,21 +99,11 @@ func TestFrameworkPages_LockTheOrder(t *testing.T) {
 			wantError(t, err, nil)
 			return serveWeb(t, http.HandlerFunc(service.Serve))
 		},
-		"huma": func(t *testing.T) webClient {
-			type input struct {
-				Order string `path:"order"`
-			}
-			mux := http.NewServeMux()
-			huma.Register(humago.New(mux, huma.DefaultConfig("Shop", "1.0.0")), huma.Operation{
-				Method: http.MethodPost, Path: "/orders/{order}/pay", DefaultStatus: http.StatusCreated,
-				Middlewares: huma.Middlewares{behind(httplock.ByParam("order"))},
-			}, func(ctx context.Context, _ *input) (*struct{}, error) {
-				if err := work(ctx); err != nil {
-					return nil, huma.Error502BadGateway("declined")
-				}
-				return nil, nil
-			})
-			return serveWeb(t, mux)
+		"humago": func(t *testing.T) webClient {
+			return serveWeb(t, newHumagoShop(humaPay))
+		},
+		"humachi": func(t *testing.T) webClient {
+			return serveWeb(t, newHumachiShop(humaPay))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
