@@ -50,6 +50,10 @@ const (
 // at once, and then at most once a minute. If fn panics, the key is released and the panic
 // continues. Lead waits for a cooldown of [Lease.ReleaseAfter] to end.
 //
+// [WithMaxHold], also as the engine's default, ends the context of fn at its limit, and fn then runs
+// again, so a longer job never finishes. That is logged at once, and then at most once a minute.
+// Pass WithMaxHold([Forever]) unless the leadership should rotate.
+//
 // The options are those of [Locks.Acquire], except that [WithWait] has no effect. [WithShared] and
 // [WithLimit] allow several leaders at once.
 func Lead(ctx context.Context, l Locker, key string, fn func(ctx context.Context) error, opts ...Option) error {
@@ -95,6 +99,7 @@ type candidate struct {
 	deniedSince     time.Time // zero unless the latest attempt was denied
 	denialLogged    time.Time // when a denial was last logged
 	failureLogged   time.Time // when logFailure last wrote a line
+	maxHoldLogged   time.Time // when logMaxHold last wrote a line
 	lastWorkErr     error
 	campaignBackoff leadBackoff
 	restartBackoff  leadBackoff
@@ -113,11 +118,12 @@ func (c *candidate) campaign(ctx context.Context) (delay time.Duration, finished
 
 	var elected time.Time
 	var workErr error
-	var interrupted bool
+	var interrupted, reachedMaxHold bool
 	err = Do(ctx, c.locker, c.key, func(leaseCtx context.Context) error {
 		elected = time.Now()
 		workErr = c.work(leaseCtx)
 		interrupted = leaseCtx.Err() != nil && ctx.Err() == nil
+		reachedMaxHold = errors.Is(context.Cause(leaseCtx), ErrMaxHold)
 		return workErr
 	}, append(slices.Clip(c.opts), WithWait(wait))...)
 
@@ -133,6 +139,10 @@ func (c *candidate) campaign(ctx context.Context) (delay time.Duration, finished
 
 	c.deniedSince = time.Time{}
 	c.campaignBackoff.reset()
+
+	if interrupted && reachedMaxHold {
+		c.logMaxHold(ctx)
+	}
 
 	// An ErrLost that the work itself returned is about some other lock.
 	lostAtRelease := errors.Is(err, ErrLost) && !errors.Is(workErr, ErrLost)
@@ -204,6 +214,16 @@ func (c *candidate) logFailure(ctx context.Context, message string, err error, n
 	if time.Since(c.failureLogged) >= stallLogInterval {
 		c.failureLogged = time.Now()
 		c.warn(ctx, message, err, next)
+	}
+}
+
+// logMaxHold logs that WithMaxHold has ended the work, at most once in each stallLogInterval. It does
+// not share the limit of logFailure, because a leader that rotates on purpose would hide real failures.
+func (c *candidate) logMaxHold(ctx context.Context) {
+	if time.Since(c.maxHoldLogged) >= stallLogInterval {
+		c.maxHoldLogged = time.Now()
+		c.warn(ctx, "latchkit: WithMaxHold ended the leader's function, which will run again", ErrMaxHold,
+			"unless that is intended, pass core.WithMaxHold(core.Forever) to Lead")
 	}
 }
 

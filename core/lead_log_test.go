@@ -91,6 +91,106 @@ func TestLead_LogsNeitherACooldownNorAShutdown(t *testing.T) {
 	})
 }
 
+const maxHoldWarning = "latchkit: WithMaxHold ended the leader's function, which will run again"
+
+func workUntilCanceled(ctx context.Context) error {
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestLead_LogsMaxHoldOnceAMinute(t *testing.T) {
+	for name, result := range map[string]error{"error": context.Canceled, "nil": nil} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log, locks := logtest.Capture(t), newLocks(t, core.Local(), core.WithMaxHold(10*time.Second))
+				var runs atomic.Int32
+				go core.Lead(t.Context(), locks, "job", func(ctx context.Context) error {
+					runs.Add(1)
+					<-ctx.Done()
+					return result
+				})
+
+				// Runs are 100 ms apart, so the first ends after 10 s and the seventh after 70.6 s.
+				wantLogged(t, log, 10*time.Second+time.Millisecond, maxHoldWarning, 1)
+				wantLogged(t, log, time.Minute, maxHoldWarning, 1)
+				wantLogged(t, log, time.Second, maxHoldWarning, 2)
+				wantLogged(t, log, 0, `next="unless that is intended, pass core.WithMaxHold(core.Forever) to Lead"`, 2)
+				wantLogged(t, log, 0, "", 2)
+				if n := runs.Load(); n != 8 {
+					t.Errorf("%d runs began in 71 s, want 8", n)
+				}
+			})
+		})
+	}
+}
+
+func TestLead_LogsAFailureBetweenRotations(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, runs := logtest.Capture(t), 0
+		go core.Lead(t.Context(), newLocks(t, core.Local()), "job", func(ctx context.Context) error {
+			if runs++; runs == 3 {
+				return errors.New("no database")
+			}
+			return workUntilCanceled(ctx)
+		}, core.WithMaxHold(40*time.Second))
+
+		// Each line comes about 40 s after one of the other kind.
+		wantLogged(t, log, 41*time.Second, maxHoldWarning, 1)
+		wantLogged(t, log, 40*time.Second, "no database", 1)
+		wantLogged(t, log, 41*time.Second, maxHoldWarning, 2)
+	})
+}
+
+func TestLead_ShutdownUnderMaxHoldIsNotLogged(t *testing.T) {
+	for name, test := range map[string]struct {
+		stopAfter time.Duration
+		want      error
+	}{
+		"context":                 {time.Second, context.Canceled},
+		"context after the limit": {11 * time.Second, context.Canceled},
+		"Close":                   {time.Second, core.ErrClosed},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				log, locks := logtest.Capture(t), newLocks(t, core.Local(), core.WithMaxHold(10*time.Second))
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				result := make(chan error, 1)
+				go func() {
+					result <- core.Lead(ctx, locks, "job", func(ctx context.Context) error {
+						defer time.Sleep(12 * time.Second) // it returns after the limit, and within the TTL
+						return workUntilCanceled(ctx)
+					})
+				}()
+
+				time.Sleep(test.stopAfter)
+				if errors.Is(test.want, core.ErrClosed) {
+					must(t, locks.Close(t.Context()))
+				} else {
+					cancel()
+				}
+				wantErr(t, <-result, test.want)
+				wantLogged(t, log, time.Minute, "", 0)
+			})
+		})
+	}
+}
+
+// The warning advises this option.
+func TestLead_ForeverOverridesTheDefaultMaxHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, locks := logtest.Capture(t), newLocks(t, core.Local(), core.WithMaxHold(10*time.Second))
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Hour)
+		defer cancel()
+
+		must(t, core.Lead(ctx, locks, "job", func(ctx context.Context) error {
+			time.Sleep(time.Hour)
+			return ctx.Err()
+		}, core.WithMaxHold(core.Forever)))
+		wantLogged(t, log, 0, "", 0)
+	})
+}
+
 // An ACL without sorted sets lets a standby try for the key, but not join its wait queue.
 func TestLead_LogsARecurringDenialOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

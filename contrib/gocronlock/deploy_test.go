@@ -47,7 +47,7 @@ func (f *fleet) launch(n int, backend core.Backend, schedule gocron.JobDefinitio
 ) machine {
 	f.t.Helper()
 
-	locks, err := core.New(backend)
+	locks, err := core.New(backend, f.defaults...)
 	if err != nil {
 		f.t.Fatal(err)
 	}

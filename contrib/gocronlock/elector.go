@@ -73,10 +73,12 @@ var (
 // minute with the default logger of log/slog. A leader that has lost its lease rejoins the election at
 // once, even if runs are still going on.
 //
-// The options are those of [core.Lead].
+// The options are those of [core.Lead]. The engine's default [core.WithMaxHold] does not apply. With
+// one in opts, the leadership moves at each limit, and a DurationJob can be skipped or run twice.
 func NewElector(ctx context.Context, locks core.Locker, key string, opts ...core.Option) *Elector {
 	e := &Elector{firstResult: make(chan struct{}), stopping: ctx, runsEnded: make(chan struct{})}
 	close(e.runsEnded)
+	opts = append([]core.Option{core.WithMaxHold(core.Forever)}, opts...)
 	go e.run(locks, key, slices.Clip(opts))
 	return e
 }

@@ -3,6 +3,7 @@ package gocronlock_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -19,9 +20,10 @@ const interval = 5 * time.Minute
 
 // A fleet is a set of machines that schedule the same job and share a backend.
 type fleet struct {
-	t       *testing.T
-	backend core.Backend
-	runTime time.Duration
+	t        *testing.T
+	backend  core.Backend
+	defaults []core.Option // of each engine
+	runTime  time.Duration
 
 	mu      sync.Mutex
 	started []run
@@ -152,6 +154,36 @@ func TestElector_LeaderRunsAllJobs(t *testing.T) {
 		}
 		f.stop(second)
 	})
+}
+
+// If the leadership moved at each limit, a run could be due on either machine while the other leads.
+func TestElector_IgnoresTheDefaultMaxHold(t *testing.T) {
+	for name, option := range electorOptions {
+		for offset := 7 * time.Second; offset < interval; offset += 30 * time.Second {
+			t.Run(fmt.Sprint(name, "/", offset), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					f := fleet{t: t, backend: core.Local(), defaults: []core.Option{core.WithMaxHold(30 * time.Second)}, runTime: time.Second}
+					byElector := func(locks *core.Locks) gocron.SchedulerOption {
+						return option(gocronlock.NewElector(t.Context(), locks, "leader"))
+					}
+					first := f.launch(1, f.backend, gocron.DurationJob(interval), byElector)
+					time.Sleep(offset)
+					second := f.launch(2, f.backend, gocron.DurationJob(interval), byElector)
+					time.Sleep(24*interval + time.Second)
+
+					runs := map[int]int{}
+					for _, r := range f.runs() {
+						runs[r.machine]++
+					}
+					if runs[1] != 24 || runs[2] != 0 {
+						t.Errorf("in 24 intervals the machines ran the job %d and %d times, want 24 and 0", runs[1], runs[2])
+					}
+					f.stop(second)
+					f.stop(first)
+				})
+			})
+		}
+	}
 }
 
 func TestNewLocker_IntervalOutOfRange(t *testing.T) {

@@ -222,6 +222,27 @@ var engineMutants = []mutant{
 		test{pkg: "core", name: "TestLead_InterruptedWorkIsNotDone"},
 	},
 	{
+		"WithMaxHold restarts a leader without a warning",
+		[]edit{{"core/lead.go", "c.logMaxHold(ctx)", ""}},
+		test{pkg: "core", name: "TestLead_LogsMaxHoldOnceAMinute"},
+	},
+	{
+		"WithMaxHold is logged at every rotation of a leader",
+		[]edit{{"core/lead.go", "c.maxHoldLogged = time.Now()", ""}},
+		test{pkg: "core", name: "TestLead_LogsMaxHoldOnceAMinute"},
+	},
+	{
+		"the warning about WithMaxHold hides the failure of a leader",
+		[]edit{{"core/lead.go", "time.Since(c.maxHoldLogged)", "time.Since(c.failureLogged)"},
+			{"core/lead.go", "c.maxHoldLogged = time.Now()", "c.failureLogged = time.Now()"}},
+		test{pkg: "core", name: "TestLead_LogsAFailureBetweenRotations"},
+	},
+	{
+		"WithMaxHold is logged at the shutdown of a leader",
+		[]edit{{"core/lead.go", "interrupted && reachedMaxHold", "interrupted || reachedMaxHold"}},
+		test{pkg: "core", name: "TestLead_ShutdownUnderMaxHoldIsNotLogged"},
+	},
+	{
 		"AcquireAll succeeds with a lease that is already lost",
 		[]edit{{"core/acquire_all.go", "l.cause != nil", "false"}},
 		test{pkg: "core", name: "TestAcquireAll_LeaseIsLostOnArrival"},

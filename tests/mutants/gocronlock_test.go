@@ -21,4 +21,14 @@ var gocronlockMutants = []mutant{
 		[]edit{{"contrib/gocronlock/locker.go", " && refusal.Completed", ""}},
 		test{pkg: "contrib/gocronlock", name: "TestLocker_OrdinarySkipsAreNotLogged/running_job_with_a_long_TTL"},
 	},
+	{
+		"a default WithMaxHold makes an elector skip runs",
+		[]edit{{"contrib/gocronlock/elector.go", "core.WithMaxHold(core.Forever)", ""}},
+		test{pkg: "contrib/gocronlock", name: "TestElector_IgnoresTheDefaultMaxHold"},
+	},
+	{
+		"an elector ignores its own WithMaxHold",
+		[]edit{{"contrib/gocronlock/elector.go", "append([]core.Option{core.WithMaxHold(core.Forever)}, opts...)", "append(opts, core.WithMaxHold(core.Forever))"}},
+		test{pkg: "contrib/gocronlock", name: "TestElector_MaxHoldKeepsTheKeyForARun"},
+	},
 }
