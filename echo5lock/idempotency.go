@@ -19,7 +19,8 @@ import (
 //	By(Join(user, Optional(Header("Idempotency-Key"))), WithReplay(keep))
 //
 // user returns the authenticated user, so that no user gets another's response. A request that has a
-// key but no user gets 400, or passes if user is [Optional].
+// key but no user gets 400, or passes if user is [Optional]. For a numeric id, return "" for 0, or
+// reading the wrong type makes everyone one user.
 //
 // Install it once for all routes, after authentication. Authorization that belongs to a route then
 // runs after the replay, so a retry gets the stored response without it.

@@ -16,6 +16,9 @@
 // [WithMethods], [PerMethod] or a selector restricts them. Health checks, reflection and channelz
 // run without a lock. Streams need [StreamServerInterceptor].
 //
+// Keys are text. If the handler or the database parses the id, use [Int] or [UUID], or 042 and 42
+// get different locks.
+//
 // The lock stops concurrent duplicates only. After a success, [WithReplay] also replays the response
 // to a retry, and [WithCooldown] rejects a repetition for a while.
 //

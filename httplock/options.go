@@ -116,7 +116,8 @@ func WithMaxBody(n int64) Option {
 	return func(c *config) { c.MaxBody = n }
 }
 
-// WithSkipper lets requests for which skip returns true pass without a lock.
+// WithSkipper lets requests for which skip returns true pass without a lock. Around a mux or a chi
+// router, the route is not known yet and r.Pattern is empty, so compare r.URL.Path.
 func WithSkipper(skip func(*http.Request) bool) Option {
 	admit.RequireFunc("WithSkipper", skip)
 	return func(c *config) { c.skip = skip }

@@ -19,6 +19,9 @@
 // Put the interceptor after recovery and authentication. It locks every method unless [WithMethods]
 // or [PerMethod] restricts it. Health checks and reflection run without a lock.
 //
+// Keys are text. If the handler or the database parses the id, use [Int] or [UUID], or 042 and 42
+// get different locks.
+//
 // The lock stops concurrent duplicates only. After a success, [WithReplay] also replays the response
 // to a retry, and [WithCooldown] rejects a repetition for a while. With WithReplay, an outer
 // interceptor must read the response with Any, and must not write to the CallInfo while the handler
