@@ -10,7 +10,6 @@ import (
 
 // Param returns a key function for a path parameter of [http.ServeMux]: {name} or {name...}. The
 // value does not depend on how the client escaped the path. For other routers see [URLParam].
-//
 // On chi, use [URLParam], or an escaped id gets another lock.
 //
 // In the handler, read the id with r.PathValue, and leave it out of the struct for the body. The
@@ -29,8 +28,8 @@ func Param(name string) KeyFunc {
 // In the handler, read the id with the same function, and leave it out of the struct for the body.
 // The body is not checked, so it can name an order that is not locked.
 //
-// There, pass the function's result to url.PathUnescape if and only if r.URL.RawPath is set, or one
-// id can get two locks.
+// The handler must pass that function's result to url.PathUnescape if and only if r.URL.RawPath is
+// set, or one id can get two locks.
 //
 // get must behave like chi's: it returns the value as it is in r.URL.RawPath if that is set, and
 // decoded otherwise. URLParam decodes the former, so the value does not depend on how the client

@@ -75,6 +75,7 @@ var (
 //
 // The options are those of [core.Lead]. The engine's default [core.WithMaxHold] does not apply. With
 // one in opts, the leadership moves at each limit, and a DurationJob can be skipped or run twice.
+// The default still applies to the locks that a job takes.
 func NewElector(ctx context.Context, locks core.Locker, key string, opts ...core.Option) *Elector {
 	e := &Elector{firstResult: make(chan struct{}), stopping: ctx, runsEnded: make(chan struct{})}
 	close(e.runsEnded)

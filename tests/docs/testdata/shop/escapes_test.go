@@ -181,10 +181,10 @@ func TestEscapedIDs_Recipes(t *testing.T) {
 			wantError(t, err, nil)
 			return serveWeb(t, http.HandlerFunc(service.Serve))
 		}},
-		"humago": {"huma", atRoot, func(t *testing.T, decode decoder) webClient {
+		"humago": {"`humago`", atRoot, func(t *testing.T, decode decoder) webClient {
 			return serveWeb(t, newHumagoShop(describeInHuma(decode)))
 		}},
-		"humachi": {"huma", inShop, func(t *testing.T, decode decoder) webClient {
+		"humachi": {"`humachi`", inShop, func(t *testing.T, decode decoder) webClient {
 			return serveWeb(t, mountInShop(newHumachiShop(describeInHuma(decode))))
 		}},
 	} {
