@@ -11,7 +11,7 @@ require (
 	github.com/go-redsync/redsync/v4 v4.17.0
 	github.com/gofiber/fiber/v3 v3.5.0
 	github.com/labstack/echo/v4 v4.16.0
-	github.com/latchkit/latchkit v0.0.0-20270102161650-7345eba4e0d4
+	github.com/latchkit/latchkit v0.0.0-20270103021508-7895c2e58da7
 	github.com/redis/go-redis/v9 v9.22.0
 	github.com/redis/rueidis v1.0.79
 	github.com/valyala/fasthttp v1.73.0

@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../
 // The oldest versions that work, as in the library's own go.mod.
 require (
 	github.com/labstack/echo/v5 v5.3.1
-	github.com/latchkit/latchkit v0.0.0-20270102161650-7345eba4e0d4
+	github.com/latchkit/latchkit v0.0.0-20270103021508-7895c2e58da7
 )
 
 require (

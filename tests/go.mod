@@ -16,7 +16,7 @@ require (
 	github.com/grpc-ecosystem/go-grpc-middleware/v2 v2.3.4
 	github.com/labstack/echo/v4 v4.16.0
 	github.com/labstack/echo/v5 v5.4.7
-	github.com/latchkit/latchkit v0.0.0-20270102161650-7345eba4e0d4
+	github.com/latchkit/latchkit v0.0.0-20270103021508-7895c2e58da7
 	github.com/latchkit/latchkit/echo5lock v0.0.0-00010101000000-000000000000
 	github.com/latchkit/latchkit/examples v0.0.0-00010101000000-000000000000
 	github.com/lib/pq v1.12.3

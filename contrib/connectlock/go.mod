@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../../
 // The oldest versions that work, so that importing the module upgrades nothing.
 require (
 	connectrpc.com/connect v1.16.2
-	github.com/latchkit/latchkit v0.0.0-20270102161650-7345eba4e0d4
+	github.com/latchkit/latchkit v0.0.0-20270103021508-7895c2e58da7
 	google.golang.org/genproto/googleapis/rpc v0.0.0-20240528184218-531527333157
 	google.golang.org/protobuf v1.34.1
 )

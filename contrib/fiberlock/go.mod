@@ -8,7 +8,7 @@ replace github.com/latchkit/latchkit => ../../
 require (
 	github.com/gofiber/fiber/v3 v3.5.0
 	github.com/gofiber/utils/v2 v2.4.1
-	github.com/latchkit/latchkit v0.0.0-20270102161650-7345eba4e0d4
+	github.com/latchkit/latchkit v0.0.0-20270103021508-7895c2e58da7
 	github.com/valyala/fasthttp v1.73.0
 )
 
