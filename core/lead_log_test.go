@@ -176,6 +176,25 @@ func TestLead_ShutdownUnderMaxHoldIsNotLogged(t *testing.T) {
 	}
 }
 
+// A lost lease ends the function too, but WithMaxHold(Forever) would not help.
+func TestLead_LostLeaseIsNotBlamedOnMaxHold(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, backend := logtest.Capture(t), core.Local()
+		causes := make(chan error, 2)
+		go core.Lead(t.Context(), newLocks(t, backend), "job", func(ctx context.Context) error {
+			<-ctx.Done()
+			causes <- context.Cause(ctx)
+			return ctx.Err()
+		}, core.WithMaxHold(time.Hour))
+		synctest.Wait()
+
+		must(t, newLocks(t, backend).ForceRelease(t.Context(), "job"))
+		wantErr(t, <-causes, core.ErrLost)
+		wantLogged(t, log, time.Minute, "lease lost", 1)
+		wantLogged(t, log, 0, "WithMaxHold", 0)
+	})
+}
+
 // The warning advises this option.
 func TestLead_ForeverOverridesTheDefaultMaxHold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

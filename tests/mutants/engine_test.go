@@ -243,6 +243,11 @@ var engineMutants = []mutant{
 		test{pkg: "core", name: "TestLead_ShutdownUnderMaxHoldIsNotLogged"},
 	},
 	{
+		"WithMaxHold is blamed for a leader's lost lease",
+		[]edit{{"core/lead.go", "errors.Is(context.Cause(leaseCtx), ErrMaxHold)", "isAny(context.Cause(leaseCtx), ErrMaxHold, ErrLost)"}},
+		test{pkg: "core", name: "TestLead_LostLeaseIsNotBlamedOnMaxHold"},
+	},
+	{
 		"AcquireAll succeeds with a lease that is already lost",
 		[]edit{{"core/acquire_all.go", "l.cause != nil", "false"}},
 		test{pkg: "core", name: "TestAcquireAll_LeaseIsLostOnArrival"},
