@@ -20,6 +20,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/latchkit/latchkit/examples/internal/demo"
+	"github.com/latchkit/latchkit/examples/internal/demo/link"
 )
 
 func main() {
@@ -43,15 +44,15 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 	}
 	defer db.Close()
 
-	network, err := startLink(redisAddr)
+	network, err := link.Start(redisAddr)
 	if err != nil {
 		return err
 	}
-	defer network.close()
+	defer network.Close()
 
 	var shop []*instance
 	for range 2 {
-		in, err := startInstance(network.addr(), db)
+		in, err := startInstance(network.Addr(), db)
 		if err != nil {
 			return err
 		}
@@ -69,7 +70,7 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 		{"Redis is down", true, "open"},
 		{"Redis is back", false, "closed"},
 	} {
-		network.setDown(phase.isDown)
+		network.SetDown(phase.isDown)
 		states, err := awaitBreakers(ctx, shop, phase.breakerState)
 		if err != nil {
 			return err

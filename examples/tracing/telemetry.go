@@ -10,6 +10,8 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace/otlptracegrpc"
 	"go.opentelemetry.io/otel/sdk/resource"
 	sdktrace "go.opentelemetry.io/otel/sdk/trace"
+
+	"github.com/latchkit/latchkit/examples/internal/demo/spantree"
 )
 
 const serviceName = attribute.Key("service.name")
@@ -47,7 +49,7 @@ func (t *telemetry) finish(ctx context.Context, out io.Writer) error {
 	}
 	errs = append(errs, t.exporter.Shutdown(ctx))
 	if t.stored != nil {
-		printTraces(out, t.stored.spans)
+		spantree.Print(out, t.stored.spans)
 	}
 	return errors.Join(errs...)
 }

@@ -1,4 +1,5 @@
-package main
+// Package spantree prints traces as trees of spans.
+package spantree
 
 import (
 	"fmt"
@@ -11,9 +12,9 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// printTraces prints each trace as a tree of spans, the earliest first. It leaves out traces
+// Print prints each trace as a tree of spans, the earliest first. It leaves out traces
 // without a request, such as that of a new Redis connection.
-func printTraces(out io.Writer, spans []sdktrace.ReadOnlySpan) {
+func Print(out io.Writer, spans []sdktrace.ReadOnlySpan) {
 	slices.SortFunc(spans, func(a, b sdktrace.ReadOnlySpan) int { return a.StartTime().Compare(b.StartTime()) })
 	children := make(map[trace.SpanID][]sdktrace.ReadOnlySpan)
 	for _, s := range spans {
@@ -31,7 +32,7 @@ func printTraces(out io.Writer, spans []sdktrace.ReadOnlySpan) {
 // printTree prints s after stem, and its children after indent.
 func printTree(out io.Writer, children map[trace.SpanID][]sdktrace.ReadOnlySpan, s sdktrace.ReadOnlySpan, stem, indent string) {
 	took := s.EndTime().Sub(s.StartTime()).Round(10 * time.Microsecond)
-	service, _ := s.Resource().Set().Value(serviceName)
+	service, _ := s.Resource().Set().Value("service.name")
 	fmt.Fprintf(out, "%-9s %-48s %10v  %s\n", service.AsString(), stem+s.Name(), took, notes(s))
 	below := children[s.SpanContext().SpanID()]
 	for i, child := range below {
@@ -50,6 +51,10 @@ func notes(s sdktrace.ReadOnlySpan) string {
 		switch a.Key {
 		case "latchkit.name", "latchkit.outcome":
 			notes = append(notes, a.Value.AsString())
+		case "latchkit.degraded":
+			if a.Value.AsBool() {
+				notes = append(notes, "degraded")
+			}
 		case "latchkit.waited_gate", "latchkit.waited_backend", "latchkit.waited_holder":
 			if d := time.Duration(a.Value.AsFloat64() * float64(time.Second)); d >= 10*time.Microsecond {
 				_, part, _ := strings.Cut(string(a.Key), "_")

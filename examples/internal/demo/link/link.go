@@ -1,4 +1,5 @@
-package main
+// Package link lets an example lose its Redis without stopping the server.
+package link
 
 import (
 	"io"
@@ -6,8 +7,8 @@ import (
 	"sync"
 )
 
-// link is the network between the shop and Redis: a proxy that drops every connection while it is down.
-type link struct {
+// Link is the network between a service and Redis: a proxy that drops every connection while it is down.
+type Link struct {
 	listener  net.Listener
 	redisAddr string
 	running   sync.WaitGroup
@@ -17,7 +18,8 @@ type link struct {
 	clients []net.Conn // accepted since the link last came up
 }
 
-func startLink(redisAddr string) (*link, error) {
+// Start returns a Link to redisAddr that is up. It fails if nothing listens there.
+func Start(redisAddr string) (*Link, error) {
 	// The fallback would take a wrong address for an outage.
 	check, err := net.Dial("tcp", redisAddr)
 	if err != nil {
@@ -29,7 +31,7 @@ func startLink(redisAddr string) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &link{listener: listener, redisAddr: redisAddr}
+	l := &Link{listener: listener, redisAddr: redisAddr}
 	l.running.Go(func() {
 		for {
 			client, err := listener.Accept()
@@ -42,9 +44,10 @@ func startLink(redisAddr string) (*link, error) {
 	return l, nil
 }
 
-func (l *link) addr() string { return l.listener.Addr().String() }
+// Addr returns the address that a client uses instead of the server's.
+func (l *Link) Addr() string { return l.listener.Addr().String() }
 
-func (l *link) forward(client net.Conn) {
+func (l *Link) forward(client net.Conn) {
 	defer client.Close()
 	if !l.admit(client) {
 		return
@@ -61,8 +64,8 @@ func (l *link) forward(client net.Conn) {
 	_, _ = io.Copy(client, server)
 }
 
-// admit reports whether the link is up, and then records client so that setDown can drop it.
-func (l *link) admit(client net.Conn) bool {
+// admit reports whether the link is up, and then records client so that SetDown can drop it.
+func (l *Link) admit(client net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.isDown {
@@ -71,7 +74,8 @@ func (l *link) admit(client net.Conn) bool {
 	return !l.isDown
 }
 
-func (l *link) setDown(isDown bool) {
+// SetDown takes the link down, which drops its connections, or brings it up again.
+func (l *Link) SetDown(isDown bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.isDown = isDown
@@ -83,8 +87,9 @@ func (l *link) setDown(isDown bool) {
 	}
 }
 
-func (l *link) close() {
+// Close drops all connections, and returns when the proxy has stopped.
+func (l *Link) Close() {
 	_ = l.listener.Close()
-	l.setDown(true)
+	l.SetDown(true)
 	l.running.Wait()
 }
