@@ -32,6 +32,7 @@ var areas = []struct {
 	{"gocronlock", gocronlockMutants},
 	{"checkout", checkoutMutants},
 	{"webhook", webhookMutants},
+	{"frameworks", frameworksMutants},
 	{"simulation", simulationMutants},
 }
 

@@ -1,0 +1,153 @@
+package main
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/gin-gonic/gin"
+	"github.com/labstack/echo/v4"
+	"github.com/labstack/echo/v4/middleware"
+	"github.com/redis/go-redis/v9"
+	"go.opentelemetry.io/contrib/instrumentation/google.golang.org/grpc/otelgrpc"
+	"go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/echolock"
+	"github.com/latchkit/latchkit/fallback"
+	"github.com/latchkit/latchkit/ginlock"
+	"github.com/latchkit/latchkit/grpclock"
+	"github.com/latchkit/latchkit/otellock"
+)
+
+// newLocks creates the engine of all three frameworks. Spans go to OpenTelemetry's global provider.
+// Give rdb DialerRetries: 1, and take the start-up check and the shutdown from docs/production.md.
+//
+// During an outage locks are local, so duplicates on different instances can both run.
+func newLocks(rdb redis.UniversalClient) (*core.Locks, error) {
+	backend := fallback.Wrap(core.Redis(rdb), fallback.WithMaxMemory(64<<20))
+	locks, err := core.New(backend, core.WithPrefix("frameworks:lock:"), core.WithTracer(otellock.New()))
+	if err != nil {
+		return nil, err
+	}
+	core.SetDefault(locks)
+	return locks, nil
+}
+
+// service takes payments through gin, echo and gRPC. They exclude each other because all three name
+// the key "order", as in order:42. Its ids are text. If you parse yours, wrap each key function in Int
+// or UUID, or 042 and 42 get different locks.
+type service struct {
+	// mayPay runs before the lock, so that nobody can lock another user's order.
+	mayPay func(ctx context.Context, authorization, order string) bool
+
+	// payIfUnpaid runs under the lock, and must stop when ctx ends. A later duplicate runs too, so it
+	// reads the order itself, and checks that it is still unpaid.
+	payIfUnpaid func(ctx context.Context, order string) error
+}
+
+// pay sets a deadline, because a lock is renewed for as long as its handler runs.
+func (s service) pay(ctx context.Context, order string) error {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	return s.payIfUnpaid(ctx, order)
+}
+
+func (s service) newGinServer() *http.Server {
+	auth := func(c *gin.Context) {
+		if !s.mayPay(c.Request.Context(), c.GetHeader("Authorization"), c.Param("order")) {
+			c.AbortWithStatus(http.StatusForbidden)
+		}
+	}
+	pay := func(c *gin.Context) {
+		if err := s.pay(c.Request.Context(), c.Param("order")); err != nil {
+			c.Status(http.StatusInternalServerError)
+			_ = c.Error(err)
+			return
+		}
+		c.String(http.StatusOK, "paid")
+	}
+
+	r := gin.New()
+	r.Use(gin.Recovery())
+	r.POST("/orders/:order/pay", auth, ginlock.ByParam("order"), pay)
+	return newHTTPServer(r)
+}
+
+func (s service) newEchoServer() *http.Server {
+	auth := func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c echo.Context) error {
+			order, err := echoOrder(c)
+			if err != nil || !s.mayPay(c.Request().Context(), c.Request().Header.Get("Authorization"), order) {
+				return echo.ErrForbidden
+			}
+			return next(c)
+		}
+	}
+	pay := func(c echo.Context) error {
+		order, err := echoOrder(c)
+		if err != nil {
+			return err
+		}
+		if err := s.pay(c.Request().Context(), order); err != nil {
+			return err
+		}
+		return c.String(http.StatusOK, "paid")
+	}
+
+	e := echo.New()
+	e.Use(middleware.Recover())
+	e.POST("/orders/:order/pay", pay, auth, echolock.ByParam("order"))
+	return newHTTPServer(e)
+}
+
+// echoOrder returns the id that ByParam locks. echo leaves it escaped if the URL has a RawPath.
+func echoOrder(c echo.Context) (string, error) {
+	if c.Request().URL.RawPath != "" {
+		return url.PathUnescape(c.Param("order"))
+	}
+	return c.Param("order"), nil
+}
+
+// newHTTPServer starts a span for each request. The timeouts keep a slow client from holding a lock for long.
+func newHTTPServer(routes http.Handler) *http.Server {
+	return &http.Server{Handler: otelhttp.NewHandler(routes, "shop"), ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second}
+}
+
+// These stand for generated code. The order's id is the field "value" of the request.
+type (
+	payRequest = wrapperspb.StringValue
+	payReply   = wrapperspb.StringValue
+)
+
+const methodPay = "/shop.Orders/Pay"
+
+// newGRPCServer returns a server on which the caller registers s.
+func (s service) newGRPCServer() *grpc.Server {
+	auth := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+		payment, isPayment := req.(*payRequest)
+		authorization := metadata.ValueFromIncomingContext(ctx, "authorization")
+		if !isPayment || len(authorization) != 1 || !s.mayPay(ctx, authorization[0], payment.GetValue()) {
+			return nil, status.Error(codes.PermissionDenied, "not allowed")
+		}
+		return next(ctx, req)
+	}
+
+	order := grpclock.Named("order", grpclock.Field("value"))
+	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithMethods(methodPay))
+	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()), grpc.ChainUnaryInterceptor(auth, lock))
+}
+
+// Pay is the gRPC method.
+func (s service) Pay(ctx context.Context, req *payRequest) (*payReply, error) {
+	if err := s.pay(ctx, req.GetValue()); err != nil {
+		return nil, err
+	}
+	return &payReply{Value: "paid"}, nil
+}
