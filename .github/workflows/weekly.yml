@@ -1,5 +1,5 @@
 # Checks whose result depends on the day: the newest libraries and servers, and known vulnerabilities.
-# The mutants run here too, because they take too long for every change.
+# The mutants and the processes of every release run here too, because they take too long for every change.
 name: weekly
 
 on:
@@ -43,6 +43,18 @@ jobs:
         with:
           go-version: "1.26"
       - run: make mutants
+
+  releases:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0 # the releases come from the history
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: "1.26"
+      - run: make test-releases
 
   govulncheck:
     runs-on: ubuntu-latest

@@ -25,7 +25,7 @@ func TestAPI_OnlyGrows(t *testing.T) {
 func TestAPI_SinceFormat1Release(t *testing.T) {
 	t.Parallel()
 
-	changes := incompatibleChanges(t, extract(t, format1Release), repository(t))
+	changes := incompatibleChanges(t, extract(t, firstWith(redisFormat1)), repository(t))
 	documented := documentedDifferences(t)
 
 	var changed []string

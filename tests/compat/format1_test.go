@@ -12,7 +12,7 @@ import (
 func TestUpgradeFromFormat1(t *testing.T) {
 	t.Parallel()
 
-	oldBinary := buildPeer(t, extract(t, format1Release), "main.go")
+	oldBinary := buildPeer(t, extract(t, firstWith(redisFormat1)), "main.go")
 	newBinary := buildPeer(t, repository(t), "main.go")
 
 	for _, backend := range []string{"redis", "redlock"} {

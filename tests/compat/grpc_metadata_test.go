@@ -27,7 +27,7 @@ const payMethod = "/shop.Shop/Pay"
 func TestGRPCMetadata_CompletedInFormat2Release(t *testing.T) {
 	t.Parallel()
 
-	binary := buildPeer(t, extract(t, format2Release), "main.go", "replay.go")
+	binary := buildPeer(t, extract(t, firstWith(redisFormat2)), "main.go", "replay.go")
 	d := startDeployment(t, "redis")
 	oldAddr := startPeer(t, binary, "old", d.backend, d.addrs).want(t, "ok", "grpc-address", request{}).Value
 	newAddr := servePayWithMetadata(t, d.addrs[0])

@@ -28,7 +28,7 @@ const (
 // A local repository stands in for GitHub, and a directory of module zips for a module proxy.
 func TestInstall(t *testing.T) {
 	t.Parallel()
-	requireCommit(t, format2Release)
+	requireCommit(t, firstWith(redisFormat2))
 
 	origin := publish(t)
 	modules := publishedModules(t)

@@ -19,7 +19,7 @@ import (
 func TestLinks_OfEveryRelease(t *testing.T) {
 	t.Parallel()
 
-	forEachRelease(t, append([]string{format1Release}, compatibleReleases...), func(t *testing.T, releaseDir string) {
+	forEachRelease(t, releases, func(t *testing.T, releaseDir string) {
 		links := findLinks(t, releaseDir)
 		if links[target{path: "httplock", anchor: "hdr-Busy", isGodoc: true}] == nil {
 			t.Error("the links of the release do not include its problem types")

@@ -9,23 +9,34 @@ import (
 	"testing"
 )
 
-// nestedReleases are the releases whose nested modules can be installed.
-var nestedReleases = []string{sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease, lateCompletionsRelease, laggingNodesRelease, typeCaseRelease, xmlInJSONRelease}
-
 // nestedDirs are the modules that peer/nested.go uses.
 var nestedDirs = []string{"echo5lock", "contrib/connectlock", "contrib/fiberlock", "contrib/gocronlock"}
 
-// TestNestedModules runs a process of a release beside two newer ones. "NewRoot" is a service that
-// has upgraded only the root module: its released nested modules use the root's internal packages.
+// TestNestedModules compiles the nested modules of every release against today's root, whose internal
+// packages they import. A service that upgrades only the root module does that.
 func TestNestedModules(t *testing.T) {
 	t.Parallel()
 
 	forEachRelease(t, nestedReleases, func(t *testing.T, releaseDir string) {
-		oldBinary := buildNestedPeer(t, releaseDir, releaseDir)
+		dir, packages := newNestedPeerModule(t, repository(t), releaseDir)
+		buildIn(t, dir, repository(t), packages...)
 
-		for name, modulesDir := range map[string]string{"NewRoot": releaseDir, "AllNew": repository(t)} {
+		// go mod tidy in a user's module also resolves the imports of the nested modules' tests.
+		run(t, dir, outsideWorkspace, "go", append([]string{"list", "-mod=mod", "-test", "-deps"}, packages...)...)
+	})
+}
+
+// TestSideBySide_NestedModules runs a process of a release beside two newer ones. "NewRoot" is a
+// service that has upgraded only the root module.
+func TestSideBySide_NestedModules(t *testing.T) {
+	t.Parallel()
+
+	allNewBinary := buildNestedPeer(t, repository(t), repository(t))
+	forEachRelease(t, sideBySide(nestedReleases), func(t *testing.T, releaseDir string) {
+		oldBinary, newRootBinary := buildNestedPeer(t, releaseDir, releaseDir), buildNestedPeer(t, repository(t), releaseDir)
+
+		for name, newBinary := range map[string]string{"NewRoot": newRootBinary, "AllNew": allNewBinary} {
 			t.Run(name, func(t *testing.T) {
-				newBinary := buildNestedPeer(t, repository(t), modulesDir)
 				d := startDeployment(t, "redis")
 				older := startPeer(t, oldBinary, "old", d.backend, d.addrs)
 				newer := startPeer(t, newBinary, "new", d.backend, d.addrs)
@@ -44,23 +55,28 @@ func TestNestedModules(t *testing.T) {
 	})
 }
 
-// buildNestedPeer builds the peer with the root module of one checkout and the nested modules of
-// another, and returns the path of the binary.
+// newNestedPeerModule makes a module of the peer with the root module of one checkout and the nested
+// modules of another. It also returns the patterns for the packages of those nested modules.
+func newNestedPeerModule(t *testing.T, libraryDir, modulesDir string) (dir string, packages []string) {
+	t.Helper()
+
+	dir = newPeerModule(t, libraryDir, "main.go", "nested.go")
+	edit := []string{"mod", "edit"}
+	for _, nested := range nestedDirs {
+		module := path.Join(rootModule, nested)
+		edit = append(edit, "-require="+module+"@v0.0.0", "-replace="+module+"="+filepath.Join(modulesDir, nested))
+		packages = append(packages, module+"/...")
+	}
+	run(t, dir, outsideWorkspace, "go", edit...)
+	return dir, packages
+}
+
+// buildNestedPeer returns the path of the binary of [newNestedPeerModule].
 func buildNestedPeer(t *testing.T, libraryDir, modulesDir string) string {
 	t.Helper()
 
-	dir := newPeerModule(t, libraryDir, "main.go", "nested.go")
-	listImports := []string{"list", "-mod=mod", "-test", "-deps"}
-	for _, nested := range nestedDirs {
-		module := path.Join(rootModule, nested)
-		run(t, dir, outsideWorkspace, "go", "mod", "edit", "-require="+module+"@v0.0.0", "-replace="+module+"="+filepath.Join(modulesDir, nested))
-		listImports = append(listImports, module+"/...")
-	}
-	binary := buildPeerIn(t, dir, libraryDir)
-
-	// go mod tidy in a user's module also resolves the imports of the nested modules' tests.
-	run(t, dir, outsideWorkspace, "go", listImports...)
-	return binary
+	dir, _ := newNestedPeerModule(t, libraryDir, modulesDir)
+	return buildPeerIn(t, dir, libraryDir)
 }
 
 // adapterRoutes are the routes of one adapter in peer/nested.go.

@@ -41,14 +41,21 @@ func newPeerModule(t *testing.T, libraryDir string, files ...string) string {
 func buildPeerIn(t *testing.T, dir, libraryDir string) string {
 	t.Helper()
 
+	buildIn(t, dir, libraryDir, "-o", "peer", ".")
+	return filepath.Join(dir, "peer")
+}
+
+// buildIn runs go build with args in a module of newPeerModule.
+func buildIn(t *testing.T, dir, libraryDir string, args ...string) {
+	t.Helper()
+
 	// The library's own requirements are hidden, because those of an earlier release may be newer
 	// than the workspace's. Only what it stores matters here.
 	bare, overlay := filepath.Join(dir, "bare.mod"), filepath.Join(dir, "overlay.json")
 	writeFile(t, bare, "module "+rootModule+"\n\ngo 1.25.0\n")
 	writeFile(t, overlay, fmt.Sprintf(`{"Replace": {%q: %q}}`, filepath.Join(libraryDir, "go.mod"), bare))
 
-	run(t, dir, outsideWorkspace, "go", "build", "-mod=mod", "-overlay", overlay, "-o", "peer", ".")
-	return filepath.Join(dir, "peer")
+	run(t, dir, outsideWorkspace, "go", append([]string{"build", "-mod=mod", "-overlay", overlay}, args...)...)
 }
 
 // startProgram starts a program that prints its address and exits when its input is closed. It

@@ -15,9 +15,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
-// pglockReleases are the releases that have package pglock.
-var pglockReleases = []string{pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease, lateCompletionsRelease, laggingNodesRelease, typeCaseRelease, xmlInJSONRelease}
-
 // TestSideBySide_Pglock runs a process of a release and one of the working tree on one table.
 func TestSideBySide_Pglock(t *testing.T) {
 	t.Parallel()
@@ -26,7 +23,7 @@ func TestSideBySide_Pglock(t *testing.T) {
 	files := []string{"main.go", "replay.go", "transfer.go", "pglock.go"}
 	newBinary := buildPeer(t, repository(t), files...)
 
-	forEachRelease(t, pglockReleases, func(t *testing.T, releaseDir string) {
+	forEachRelease(t, sideBySide(pglockReleases), func(t *testing.T, releaseDir string) {
 		binaries := map[string]string{"old": buildPeer(t, releaseDir, files...), "new": newBinary}
 
 		// A release may leave the column expires alone if the row expires within a minute anyway.

@@ -50,7 +50,7 @@ func TestSideBySide(t *testing.T) {
 	t.Parallel()
 
 	newBinary := buildPeer(t, repository(t), "main.go", "replay.go")
-	forEachRelease(t, compatibleReleases, func(t *testing.T, releaseDir string) {
+	forEachRelease(t, sideBySide(compatibleReleases), func(t *testing.T, releaseDir string) {
 		runSideBySide(t, buildPeer(t, releaseDir, "main.go", "replay.go"), newBinary)
 	})
 }

@@ -12,9 +12,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/sqltest"
 )
 
-// sqlReleases are the releases that have package sqllock.
-var sqlReleases = []string{sqlFormat1Release, transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease, lateCompletionsRelease, laggingNodesRelease, typeCaseRelease, xmlInJSONRelease}
-
 // TestSideBySide_SQL runs a process of a release and one of the working tree on one database, whose
 // table the release has created. Each has a Redis of its own, so all they share is that table.
 func TestSideBySide_SQL(t *testing.T) {
@@ -23,7 +20,7 @@ func TestSideBySide_SQL(t *testing.T) {
 	files := []string{"main.go", "sql.go", "sqlite.go"}
 	newBinary := buildPeer(t, repository(t), files...)
 
-	forEachRelease(t, sqlReleases, func(t *testing.T, releaseDir string) {
+	forEachRelease(t, sideBySide(sqlReleases), func(t *testing.T, releaseDir string) {
 		oldBinary := buildPeer(t, releaseDir, files...)
 
 		for name, startDatabase := range map[string]func(*testing.T) request{"postgres": startPostgres, "sqlite": startSQLite} {

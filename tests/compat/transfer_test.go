@@ -10,9 +10,6 @@ import (
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
-// transferReleases are the releases that have Transfer and Resume.
-var transferReleases = []string{transferRelease, pglockRelease, lockNamesRelease, maxMemoryRelease, emptyPagesRelease, paddingRowsRelease, panicGuardsRelease, ginChainRelease, degradedFenceRelease, checkoutRelease, spentTokenRelease, stuckLocksRelease, errorOfRelease, examplesRelease, copiedStringsRelease, lateCompletionsRelease, laggingNodesRelease, typeCaseRelease, xmlInJSONRelease}
-
 // A token waits in a queue during a rolling upgrade, so either side resumes the other's token.
 func TestTransfer_TokenOfAnotherRelease(t *testing.T) {
 	t.Parallel()
@@ -20,7 +17,7 @@ func TestTransfer_TokenOfAnotherRelease(t *testing.T) {
 	files := []string{"main.go", "transfer.go"}
 	newBinary := buildPeer(t, repository(t), files...)
 
-	forEachRelease(t, transferReleases, func(t *testing.T, releaseDir string) {
+	forEachRelease(t, sideBySide(transferReleases), func(t *testing.T, releaseDir string) {
 		oldBinary := buildPeer(t, releaseDir, files...)
 
 		for _, backend := range []string{"redis", "cluster"} {
@@ -65,7 +62,8 @@ func testTransfer(t *testing.T, a, b *peer, key, mode string, period time.Durati
 func TestTransfer_BesideOlderRelease(t *testing.T) {
 	t.Parallel()
 
-	forEachRelease(t, []string{format2Release, sqlFormat1Release}, func(t *testing.T, releaseDir string) {
+	withoutTransfer := compatibleReleases[:len(compatibleReleases)-len(transferReleases)]
+	forEachRelease(t, sideBySide(withoutTransfer), func(t *testing.T, releaseDir string) {
 		server := redistest.Start(t)
 		older := startPeer(t, buildPeer(t, releaseDir, "main.go", "replay.go"), "old", "redis", []string{server.Addr()})
 		locks, err := core.New(core.Redis(server.Client()), core.WithPrefix("shop:"), core.WithLabel("new"))
