@@ -17,9 +17,10 @@ import (
 // lock is acquired, the key is completed, the wait is over or ctx ends. The lease's context is a
 // child of ctx.
 //
-// Acquire is reentrant: under the context of a lease on the same key it succeeds at once, with the
-// same fencing token, TTL, renewal and label. The key is freed by the last Release. A reader or the
-// holder of a permit cannot change its lock mode that way, and gets [ErrInvalidOption].
+// Acquire is reentrant: under the context of this engine's lease on the same key it succeeds at once,
+// with the same fencing token, TTL, renewal and label. The key is freed by the last Release. A reader
+// or the holder of a permit cannot change its lock mode that way, and gets [ErrInvalidOption]. Another
+// engine finds the key busy, also in the same process.
 //
 // The errors are:
 //   - [ErrNotAcquired], as a [*NotAcquiredError], if the key is held or completed. It wraps ctx's

@@ -122,7 +122,8 @@ func (m *MultiLease) Leases() []*Lease {
 
 // Context returns a child of AcquireAll's context that is canceled as soon as any of the leases
 // ends, with that lease's cause. The contexts of the other leases are then canceled too, but their
-// keys stay locked until Release. Under this context, an Acquire of any of the keys is reentrant.
+// keys stay locked until Release. Under this context, an Acquire of any of the keys on the same
+// engine is reentrant.
 func (m *MultiLease) Context() context.Context {
 	if m == nil {
 		return context.Background()

@@ -30,9 +30,9 @@ const (
 // server. It is also awaited under [Do], [Once] and [Lead], with [WithReplicas], for a result over
 // 64 KiB, and while 1,024 releases are in flight.
 //
-// The next caller in this process waits for the release, or gets the result at once. A caller in
-// another process may overtake the release, so with this option a caller that finds the key held
-// there tries once more, 10 ms after it arrived. Give the option to every process that takes the
+// The next caller of this engine waits for the release, or gets the result at once. A caller of
+// another engine may overtake the release, so with this option a caller that finds the key held
+// there tries once more, 10 ms after it arrived. Give the option to every engine that takes the
 // keys. A plain lock then lets a duplicate run afterwards if the work takes less than 10 ms.
 //
 // The release reads the values of its context after it has returned, so pass the request's context

@@ -42,8 +42,8 @@
 //   - [AcquireAll] takes several keys or none.
 //   - [Lead] is leader election.
 //   - [WithShared] gives a read-write lock, [WithLimit] a semaphore, and [WithFair] a fair lock.
-//   - An Acquire under a lease's context is reentrant. [Lease.Export] extends that to other
-//     processes.
+//   - An Acquire under a lease's context is reentrant on the same engine. [Lease.Export] extends
+//     that to other processes.
 //
 // # Guarantees
 //

@@ -46,7 +46,7 @@ var (
 	// ErrConflict means that the value stored at the key is not a lock. The value is not changed.
 	ErrConflict = driver.ErrConflict
 
-	// ErrTooManyWaiters means that 16,384 callers already wait for the key in this process.
+	// ErrTooManyWaiters means that 16,384 callers already wait for the key on this engine.
 	ErrTooManyWaiters = errors.New("latchkit: too many waiters")
 
 	// ErrDenied means that the server rejected the credentials or their permissions: NOAUTH, WRONGPASS

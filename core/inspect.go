@@ -65,7 +65,7 @@ func (ks *keyState) markLocalHoldersLocked(holders []Holder) {
 
 // ForceRelease removes all holders of key, and ends a cooldown. It is meant for operators.
 //
-// A lease of this engine is lost at once. A holder in another process keeps working until its next
+// A lease of this engine is lost at once. A holder on another engine keeps working until its next
 // renewal, or until its deadline if it is not renewed. A free key is not an error; the errors are
 // those of [Locks.Inspect].
 func (locks *Locks) ForceRelease(ctx context.Context, key string) error {

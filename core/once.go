@@ -21,8 +21,8 @@ import (
 // If fn's context ends before the work is finished, fn must return ctx.Err(): nil records the work as
 // done.
 //
-// If ctx already holds key, the call is reentrant: fn runs each time and nothing is stored, because
-// only the outermost lease decides how the hold ends.
+// If ctx already holds key on the same engine, the call is reentrant: fn runs each time and nothing is
+// stored, because only the outermost lease decides how the hold ends.
 //
 // The value is stored as encoding/json writes it, so unexported fields are left out, and the contents
 // of an interface come back in JSON's generic types. The first caller gets the decoded value too, so

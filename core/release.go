@@ -42,7 +42,7 @@ func (l *Lease) ReleaseAfter(ctx context.Context, d time.Duration) error {
 // The errors are those of [Lease.Release], with these additions:
 //   - [ErrInvalidOption] if keep is out of range or result exceeds [MaxResult]. Nothing is released.
 //   - After [ErrUnavailable] or [ErrDenied] the engine retries until keep has passed, and treats the
-//     key as completed in this process meanwhile.
+//     key as completed for its own callers meanwhile.
 //   - After [ErrLost] a result is still stored if nobody else has the key.
 //   - [ErrResultDropped] if the key was completed without the result.
 func (l *Lease) Complete(ctx context.Context, result []byte, keep time.Duration) error {

@@ -9,7 +9,7 @@ import (
 	"github.com/latchkit/latchkit/core/driver"
 )
 
-// HeldLease describes a hold of this process.
+// HeldLease describes a hold of this engine.
 type HeldLease struct {
 	Key       string // as passed to Acquire
 	Kind      Kind
@@ -54,7 +54,7 @@ func (locks *Locks) Leases() []HeldLease {
 	return all
 }
 
-// WaitingKey describes the callers in this process that wait for a key.
+// WaitingKey describes the callers of this engine that wait for a key.
 type WaitingKey struct {
 	Key   string // as passed to Acquire
 	Count int

@@ -9,13 +9,14 @@
 //
 // # Guarantees
 //
-// Within one process, locks exclude each other in every state of the breakers, also across engines
-// that share one wrapped backend. Between processes nothing is guaranteed during an outage. A lease
-// that is held without the backend reports [core.Lease.Degraded], and one that was granted locally
-// has the fencing token 0.
+// The callers of one wrapped backend exclude each other in every state of the breakers, also across
+// engines that share it. During and just after an outage, nobody else is excluded: neither another
+// process, nor an engine of this process that has no fallback or another call of [Wrap]. A lease that
+// is held without the backend reports [core.Lease.Degraded], and one that was granted locally has the
+// fencing token 0.
 //
-// When a node recovers, the process writes its leases to it, and no call for a key is sent before
-// that key's leases. If another process holds the key by then, the local lease is lost at once.
+// When a node recovers, the wrapped backend writes its leases to it, and sends no call for a key before
+// that key's leases. If anybody else holds the key by then, the local lease is lost at once.
 // Results and cooldowns are written after the leases, 64 at a time. Until then they stay in memory,
 // without a limit unless [WithMaxMemory] sets one.
 //

@@ -29,8 +29,8 @@ const (
 	// CarriedOver means that the backend granted the lease and the fallback now renews it locally,
 	// or acquires it again because the backend has lost it in an outage.
 	CarriedOver
-	// TakenElsewhere means that another process held the key when the backend recovered. The local
-	// lease is lost; until then both processes held the key.
+	// TakenElsewhere means that another process or engine held the key when the backend recovered.
+	// The local lease is lost; until then both held the key.
 	TakenElsewhere
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/latchkit/latchkit/fallback"
 )
 
-// A service keeps locking within its own process while Redis is down.
+// While Redis is down, the callers of a wrapped backend still exclude each other.
 func ExampleWrap() {
 	rdb := downRedis()
 	defer rdb.Close()

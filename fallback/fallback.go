@@ -48,8 +48,8 @@ func Wrap(b core.Backend, opts ...Option) core.Backend {
 // Create one with [Wrap]. Its methods may be called concurrently, and engines that share one
 // Backend exclude each other during an outage too.
 type Backend struct {
-	// Each call is served remotely or locally. Every hold of this process is also held in the local
-	// backend, whichever side granted it, so a key never has a second holder within the process.
+	// Each call is served remotely or locally. Every hold of this Backend is also held in the local
+	// backend, whichever side granted it, so a key never has a second holder among its callers.
 	remote   driver.Backend
 	local    driver.Backend
 	settings settings

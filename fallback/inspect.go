@@ -28,7 +28,7 @@ func (b *Backend) Inspect(ctx context.Context, key driver.Key) (driver.Info, err
 	return inspector.Inspect(ctx, key)
 }
 
-// ForceRelease implements [driver.Inspector]. It frees the key in this process even if the wrapped
+// ForceRelease implements [driver.Inspector]. It frees the key locally even if the wrapped
 // backend is unavailable.
 func (b *Backend) ForceRelease(ctx context.Context, key driver.Key) error {
 	inspector, err := b.inspector()

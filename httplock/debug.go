@@ -10,7 +10,7 @@ import (
 	"github.com/latchkit/latchkit/internal/admit"
 )
 
-// DebugHandler returns a handler that shows the state of locks in this process: held leases, waiters,
+// DebugHandler returns a handler that shows the state of one engine, locks: held leases, waiters,
 // recent losses and transfers, and the circuit breakers of a fallback. It calls neither the backend
 // nor other processes.
 //

@@ -19,13 +19,13 @@
 //	                         caller got a stored result
 //	latchkit.attempts        the number of backend calls, if more than one
 //	latchkit.waited          the total duration; its parts follow, each if it is not 0
-//	latchkit.waited_gate     behind other callers in this process
+//	latchkit.waited_gate     behind other callers of this engine
 //	latchkit.waited_backend  in backend calls, and while the backend was unavailable
-//	latchkit.waited_holder   for a holder in another process
+//	latchkit.waited_holder   for a holder on another engine, usually in another process
 //	latchkit.max_wait        the value of core.WithWait, unless it is 0 or core.Forever
 //	latchkit.fence           the fencing token, if acquired; 0 if degraded
 //	latchkit.degraded        true if a fallback granted the lock without the backend
-//	latchkit.handoff         true if the previous holder in this process passed the lock on
+//	latchkit.handoff         true if the previous holder on this engine passed the lock on
 //	latchkit.reentry         true if the caller already held the key, or joined its caller's lock
 //	latchkit.completed       true if the key was refused because its work is done
 //	latchkit.mismatch        true if it was refused because that work has another fingerprint

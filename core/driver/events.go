@@ -30,7 +30,7 @@ const (
 	ReasonUnavailable = "unavailable" // the backend was unreachable until the deadline
 	ReasonDeleted     = "deleted"     // its key disappeared from the backend
 	ReasonTaken       = "taken"       // another owner holds its key
-	ReasonForced      = "forced"      // ForceRelease was called in this process
+	ReasonForced      = "forced"      // ForceRelease was called on this engine
 	ReasonDenied      = "denied"      // the server denied the release
 	ReasonClosed      = "closed"      // it was still held when Close ran out of time
 )
