@@ -22,8 +22,9 @@ import (
 // key but no user gets 400, or passes if user is [Optional]. For a numeric id, return "" for 0, or
 // reading the wrong type makes everyone one user.
 //
-// Install it once for all routes, after authentication. Authorization that belongs to a route then
-// runs after the replay, so a retry gets the stored response without it.
+// Install it after authentication, on single routes or once for all. On all routes, use [WithSkipper]
+// to exempt those that return secrets, stream or take uploads. Authorization that comes after it is
+// skipped by a replay, so a retry gets the stored response without it.
 //
 // It panics if user is nil or keep is out of range.
 func Idempotency(user KeyFunc, keep time.Duration, opts ...Option) echo.MiddlewareFunc {

@@ -126,8 +126,7 @@ func service() http.Handler {
 
 	// Each Idempotency-Key of a customer creates one order. For a day after a success, a retry gets
 	// the first response.
-	r.POST("/orders", ginlock.By(ginlock.Join(customer, ginlock.Header("Idempotency-Key")),
-		ginlock.WithReplay(24*time.Hour), ginlock.WithAcquire(core.WithWait(10*time.Second))), create)
+	r.POST("/orders", ginlock.Idempotency(customer, 24*time.Hour, ginlock.WithAcquire(core.WithWait(10*time.Second))), create)
 	return r
 }
 
