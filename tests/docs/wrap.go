@@ -35,7 +35,7 @@ var imports = map[string]string{
 	"sqllock": module + "/sqllock", "pgx": "github.com/jackc/pgx/v5", "pgxpool": "github.com/jackc/pgx/v5/pgxpool", "gorm": "gorm.io/gorm",
 	"fiberlock": module + "/contrib/fiberlock", "fiber": "github.com/gofiber/fiber/v3", "timeout": "github.com/gofiber/fiber/v3/middleware/timeout",
 	"connectlock": module + "/contrib/connectlock", "connect": "connectrpc.com/connect",
-	"gocron": "github.com/go-co-op/gocron/v2", "gocronlock": module + "/contrib/gocronlock",
+	"gocron": "github.com/go-co-op/gocron/v2", "gocronlock": module + "/contrib/gocronlock", "uuid": "github.com/google/uuid",
 	"signal": "os/signal", "syscall": "syscall", "io": "io", "json": "encoding/json", "sync": "sync", "rand": "crypto/rand", "url": "net/url",
 	"cron": "github.com/robfig/cron/v3", "miniredis": "github.com/alicebob/miniredis/v2",
 }
@@ -106,9 +106,10 @@ var (
 	{"httplock", "var mux *http.ServeMux\nvar pay http.Handler\nvar user httplock.KeyFunc\nvar admin, auth middleware\ntype middleware = func(http.Handler) http.Handler\n"},
 }
 
-// readmePrelude declares what the block with three frameworks uses, besides gin's r.
+// readmePrelude declares what the README's blocks use, besides the names for gin in frameworks.
 const readmePrelude = `
 var (
+	refund          gin.HandlerFunc
 	e               *echo.Echo
 	ginAuth, ginPay gin.HandlerFunc
 	echoAuth        echo.MiddlewareFunc
@@ -126,7 +127,7 @@ var pagePreludes = map[string]string{
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
 	"docs/rpc.md":             "\nvar accounts []string\nvar transfer func(context.Context, []*core.Lease) (*struct{}, error)\n",
-	"docs/jobs.md":            "\nvar err error\n",
+	"docs/jobs.md":            "\nvar err error\nvar logErrors gocron.JobOption\n",
 	"docs/fencing.md":         "\nvar tx *sql.Tx\nvar both *core.MultiLease\n",
 	"docs/fallback.md": `
 var (

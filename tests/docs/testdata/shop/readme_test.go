@@ -2,6 +2,7 @@ package shop
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -13,12 +14,12 @@ import (
 )
 
 // readmeBlocks are the first example in each language.
-var readmeBlocks = map[string]func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc){
-	"English": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc) {
-		//docs:block README.md r.Use(auth
+var readmeBlocks = map[string]func(r *gin.Engine, rdb redis.UniversalClient, auth, pay, refund gin.HandlerFunc){
+	"English": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay, refund gin.HandlerFunc) {
+		//docs:block README.md idempotent :=
 	},
-	"Chinese": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay gin.HandlerFunc) {
-		//docs:block README.zh-CN.md r.Use(auth
+	"Chinese": func(r *gin.Engine, rdb redis.UniversalClient, auth, pay, refund gin.HandlerFunc) {
+		//docs:block README.zh-CN.md idempotent :=
 	},
 }
 
@@ -26,16 +27,55 @@ func TestREADME_ProtectsItsPayment(t *testing.T) {
 	for name, setUp := range readmeBlocks {
 		t.Run(name, func(t *testing.T) {
 			r := gin.New()
-			setUp(r, redisForOwnEngine(t), ginAuth, ginPay)
+			setUp(r, redisForOwnEngine(t), ginAuth, ginPay, ginPay)
 			r.GET("/orders/:order", func(c *gin.Context) { c.Status(http.StatusOK) })
 
 			client := serveWeb(t, r)
 			client.wantAuthenticated()
 			client.wantOrderLocked()
-			client.wantReplayed()
 			get := duringWork(t, func() webResponse { return client.do(http.MethodGet, "/orders/42", "", "Idempotency-Key", "k") })
 			client.pay("Idempotency-Key", "k")
 			wantEqual(t, "a GET during the payment", get().status, http.StatusOK)
+		})
+	}
+}
+
+func TestREADME_ReplaysItsRefund(t *testing.T) {
+	const refundPath = "/orders/42/refund"
+	for name, setUp := range readmeBlocks {
+		t.Run(name, func(t *testing.T) {
+			r := gin.New()
+			setUp(r, redisForOwnEngine(t), ginAuth, ginPay, ginPay)
+
+			client := serveWeb(t, r)
+			client.wantReplayedAt(refundPath)
+
+			meanwhile := duringWork(t, func() [2]int {
+				return [2]int{client.do(http.MethodPost, refundPath, "").status, client.do(http.MethodPost, refundPath, "", "User", "").status}
+			})
+			client.pay()
+			wantEqual(t, "a user's and a stranger's refund during the payment", meanwhile(), [2]int{http.StatusConflict, http.StatusUnauthorized})
+		})
+	}
+}
+
+// The block is pasted above the service's other routes, whose client sends an Idempotency-Key with every POST.
+func TestREADME_LeavesOtherRoutesAlone(t *testing.T) {
+	for name, setUp := range readmeBlocks {
+		t.Run(name, func(t *testing.T) {
+			r, rdb := gin.New(), redisForOwnEngine(t)
+			setUp(r, rdb, ginAuth, ginPay, ginPay)
+			r.POST("/tokens", func(c *gin.Context) { c.String(http.StatusCreated, "an access token") })
+			r.POST("/uploads", func(c *gin.Context) { c.Status(http.StatusCreated) })
+			post := func(path, body string, header ...string) int { return send(t.Context(), r, path, body, header...).Code }
+
+			wantEqual(t, "a token", post("/tokens", "", "User", "ada", "Idempotency-Key", "a"), http.StatusCreated)
+			wantEqual(t, "a token before the sign-in", post("/tokens", "", "Idempotency-Key", "b"), http.StatusCreated)
+			wantEqual(t, "an upload of 2 MiB", post("/uploads", strings.Repeat("x", 2<<20), "User", "ada", "Idempotency-Key", "c"), http.StatusCreated)
+
+			keys, err := rdb.Keys(t.Context(), "*").Result()
+			wantError(t, err, nil)
+			wantEqual(t, "keys in Redis", strings.Join(keys, ", "), "")
 		})
 	}
 }
@@ -51,7 +91,7 @@ func TestREADME_BesideACache(t *testing.T) {
 			routers := [2]*gin.Engine{gin.New(), gin.New()}
 			var engines pods
 			for i, r := range routers {
-				setUp(r, server.Client(), ginAuth, ginPay)
+				setUp(r, server.Client(), ginAuth, ginPay, ginPay)
 				engines[i] = core.Default().(*core.Locks)
 			}
 			usePods(t, engines)

@@ -188,18 +188,23 @@ func (c webClient) wantAuthenticated() {
 
 // wantReplayed checks that a user's retry gets the first response, and that nobody else does.
 func (c webClient) wantReplayed() {
+	c.t.Helper()
+	c.wantReplayedAt(payPath)
+}
+
+func (c webClient) wantReplayedAt(path string) {
 	t := c.t
 	t.Helper()
 	for key, form := range map[string]string{"no-body": "", "form": "amount=5"} {
 		runs := countWork(0)
-		c.do(http.MethodPost, payPath, form, "Idempotency-Key", key)
-		retry := c.do(http.MethodPost, payPath, form, "Idempotency-Key", key)
+		c.do(http.MethodPost, path, form, "Idempotency-Key", key)
+		retry := c.do(http.MethodPost, path, form, "Idempotency-Key", key)
 		wantEqual(t, key+": the retry's status", retry.status, http.StatusCreated)
 		wantEqual(t, key+": the retry's body", retry.body, "paid")
 		wantEqual(t, key+": the retry is replayed", retry.header.Get("Idempotency-Replayed"), "true")
 		wantEqual(t, key+": runs", runs.Load(), 1)
 
-		c.do(http.MethodPost, payPath, form, "Idempotency-Key", key, "User", "bob")
+		c.do(http.MethodPost, path, form, "Idempotency-Key", key, "User", "bob")
 		wantEqual(t, key+": runs after another user's payment", runs.Load(), 2)
 	}
 }
