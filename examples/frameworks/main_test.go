@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"errors"
 	"os"
 	"regexp"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/latchkit/latchkit/core"
 	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -122,6 +124,37 @@ func TestService_PaysTheOrderThatItHasLocked(t *testing.T) {
 			if got := server.pay(t.Context(), customer, id); got != server.paid {
 				t.Errorf("order %s got %s from %s, want %s", id, got, server.name, server.paid)
 			}
+		}
+	}
+}
+
+// failures are the responses of the servers to a payment that fails.
+var failures = []string{"500", "500", "INTERNAL"}
+
+func TestService_FailedPaymentIsLogged(t *testing.T) {
+	s := newOrders().service()
+	s.payIfUnpaid = func(context.Context, string) error { return errors.New("no database") }
+
+	for i, server := range startService(t, s) {
+		log := logtest.Capture(t)
+		if got := server.pay(t.Context(), customer, "42"); got != failures[i] || !strings.Contains(log.String(), "no database") {
+			t.Errorf("%s responded %s and logged %q, want %s and the cause", server.name, got, log, failures[i])
+		}
+	}
+}
+
+func TestService_PanicFreesTheOrder(t *testing.T) {
+	orders := newOrders()
+	servers := startService(t, orders.service())
+
+	for i, want := range failures {
+		s := servers[i]
+		orders.reset(func(context.Context) { panic("a bug in the payment") })
+		if got := s.pay(t.Context(), customer, "42"); got != want {
+			t.Errorf("a payment that panics got %s from %s, want %s", got, s.name, want)
+		}
+		if got := s.pay(t.Context(), customer, "42"); got != s.paid {
+			t.Errorf("its retry got %s from %s, want %s", got, s.name, s.paid)
 		}
 	}
 }

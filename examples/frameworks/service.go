@@ -2,8 +2,10 @@ package main
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"net/url"
+	"runtime/debug"
 	"time"
 
 	"github.com/gin-gonic/gin"
@@ -27,9 +29,11 @@ import (
 )
 
 // newLocks creates the engine of all three frameworks. Spans go to OpenTelemetry's global provider.
-// Give rdb DialerRetries: 1, and take the start-up check and the shutdown from docs/production.md.
+// Give rdb DialerRetries: 1.
 //
-// During an outage locks are local, so duplicates on different instances can both run.
+// During an outage locks are local, so duplicates on different instances can both run. A wrong address
+// looks like an outage, so run the start-up check on an engine without the fallback. "On Redis" in
+// docs/production.md has that engine, which jobs need too, and the page has the shutdown.
 func newLocks(rdb redis.UniversalClient) (*core.Locks, error) {
 	backend := fallback.Wrap(core.Redis(rdb), fallback.WithMaxMemory(64<<20))
 	locks, err := core.New(backend, core.WithPrefix("frameworks:lock:"), core.WithTracer(otellock.New()))
@@ -56,7 +60,12 @@ type service struct {
 func (s service) pay(ctx context.Context, order string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return s.payIfUnpaid(ctx, order)
+
+	err := s.payIfUnpaid(ctx, order)
+	if err != nil {
+		slog.ErrorContext(ctx, "payment failed", "order", order, "error", err)
+	}
+	return err
 }
 
 func (s service) newGinServer() *http.Server {
@@ -130,6 +139,7 @@ const methodPay = "/shop.Orders/Pay"
 
 // newGRPCServer returns a server on which the caller registers s.
 func (s service) newGRPCServer() *grpc.Server {
+	// This denies every other method, health checks too, so add yours.
 	auth := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		payment, isPayment := req.(*payRequest)
 		authorization := metadata.ValueFromIncomingContext(ctx, "authorization")
@@ -141,7 +151,26 @@ func (s service) newGRPCServer() *grpc.Server {
 
 	order := grpclock.Named("order", grpclock.Field("value"))
 	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithMethods(methodPay))
-	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()), grpc.ChainUnaryInterceptor(auth, lock))
+	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()), grpc.ChainUnaryInterceptor(hideFailures, auth, lock))
+}
+
+var errInternal = status.Error(codes.Internal, "internal error")
+
+// hideFailures turns a panic, or an error without a status, into INTERNAL. grpc-go would let the first
+// end the process, and send the text of the second to the client.
+func hideFailures(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (reply any, err error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			slog.ErrorContext(ctx, "handler panicked", "panic", cause, "stack", string(debug.Stack()))
+			err = errInternal
+		}
+	}()
+
+	reply, err = next(ctx, req)
+	if _, hasStatus := status.FromError(err); !hasStatus {
+		return nil, errInternal
+	}
+	return reply, err
 }
 
 // Pay is the gRPC method.
