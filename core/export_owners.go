@@ -27,7 +27,7 @@ const minSecretLen = 16
 // Export returns a token with which another process can join the lease's hold; see
 // [ContextWithOwner]. The token is valid for ttl, at most 24 h, or until the hold ends. secret must
 // have at least 16 bytes and be the same in both processes, and their clocks should agree to well
-// within ttl. An exported lease is not handed off inside this process.
+// within ttl. An exported lease is not handed off inside this engine.
 //
 // Export returns [ErrInvalidOption] for an invalid secret or ttl, for a semaphore permit, and for a
 // backend that cannot share a hold. It returns [ErrLost] or [ErrNotHeld] if the lease has ended, and

@@ -132,7 +132,7 @@ func WithMaxHold(d time.Duration) Option {
 // free.
 //
 // Each fair waiter sends a heartbeat about three times a second. A waiter that has been silent for
-// 1 s, because its process died or is paused, is skipped and may lose its place. A process queues at
+// 1 s, because its process died or is paused, is skipped and may lose its place. An engine queues at
 // most 1,024 waiters for one key on the server; further ones wait locally, in order, for a place.
 func WithFair() Option { return func(s *settings) { s.Fair = true } }
 

@@ -63,7 +63,7 @@ type WaitingKey struct {
 }
 
 // Waiting returns the keys for which callers of this engine wait, longest wait first. It does not
-// call the backend; use [Locks.Inspect] to see the waiters of other processes.
+// call the backend; use [Locks.Inspect] to see the waiters of other engines.
 func (locks *Locks) Waiting() []WaitingKey {
 	var all []WaitingKey
 	locks.mu.Lock()

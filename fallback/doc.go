@@ -10,10 +10,10 @@
 // # Guarantees
 //
 // The callers of one wrapped backend exclude each other in every state of the breakers, also across
-// engines that share it. During and just after an outage, nobody else is excluded: neither another
-// process, nor an engine of this process that has no fallback or another call of [Wrap]. A lease that
-// is held without the backend reports [core.Lease.Degraded], and one that was granted locally has the
-// fencing token 0.
+// engines that share it. During and just after an outage, nobody else is excluded. That includes
+// other processes, and in this process an engine without a fallback or with one from another call of
+// [Wrap]. A lease that is held without the backend reports [core.Lease.Degraded], and one that was
+// granted locally has the fencing token 0.
 //
 // When a node recovers, the wrapped backend writes its leases to it, and sends no call for a key before
 // that key's leases. If anybody else holds the key by then, the local lease is lost at once.

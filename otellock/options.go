@@ -127,7 +127,7 @@ func WithFilter(f Filter) Option {
 // leads from a slow request to the one that blocked it. lockctl and the debug page then show the
 // traces of holders and waiters.
 //
-// Sampled requests get no hand-off within the process, so a hot key serves fewer of them.
+// Sampled requests get no hand-off within the engine, so a hot key serves fewer of them.
 func WithHolderLink() Option { return func(c *config) { c.holderLink = true } }
 
 // namesOf returns the values of latchkit.name for a lock with this key and this [core.WithName].

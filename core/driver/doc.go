@@ -33,8 +33,8 @@
 //
 // # Fencing tokens
 //
-// The engine takes a token for the backend's clock in microseconds. When it hands a lock off within
-// the process, it adds 1 to the token without calling the backend, at most once for each microsecond
+// The engine takes a token for the backend's clock in microseconds. When it hands a lock off to one
+// of its waiters, it adds 1 to the token without calling the backend, at most once for each microsecond
 // since the grant. So issue the greater of the clock and the key's last token plus 1, and set
 // [Grant.Ahead] if the token is ahead of the clock. A backend whose tokens are a plain counter must
 // set Ahead on every grant; otherwise two holders can get the same token.
