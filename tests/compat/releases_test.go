@@ -34,6 +34,7 @@ var releases = []release{
 	{commit: "db98b36de07d54d3c068bfaeb0a0222c94138704"},
 	{commit: "40075cbe944ef43aef091af03addb8265a3086a8"},
 	{commit: "335465fd5cbefcbf1a7ba90f7372cae082386950"},
+	{commit: "2aca982ab01aca2cca21ad2da1e510303f594ce5"},
 }
 
 type release struct {
