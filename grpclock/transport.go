@@ -2,6 +2,7 @@ package grpclock
 
 import (
 	"context"
+	"reflect"
 	"runtime"
 
 	"google.golang.org/grpc"
@@ -20,13 +21,41 @@ type nativeStream interface {
 	ClientAdvertisedCompressors() []string
 }
 
+// maxWrappers ends the search through transport streams that embed each other.
+const maxWrappers = 100
+
 // transportContext returns the context that grpc-go created for the call, before any interceptor
-// changed it. Outside of a grpc-go server it returns a context that never ends.
+// changed it. Outside of a grpc-go server, or behind a wrapper that does not embed the transport
+// stream, it returns a context that never ends.
 func transportContext(ctx context.Context) context.Context {
-	if t, ok := grpc.ServerTransportStreamFromContext(ctx).(interface{ Context() context.Context }); ok {
-		return t.Context()
+	stream := grpc.ServerTransportStreamFromContext(ctx)
+	for depth := 0; stream != nil && depth < maxWrappers; depth++ {
+		if t, ok := stream.(interface{ Context() context.Context }); ok {
+			return t.Context()
+		}
+		stream = embeddedStream(stream)
 	}
 	return context.Background()
+}
+
+// embeddedStream returns the embedded field ServerTransportStream of stream, or nil. The wrapper of
+// grpc-go's OpenTelemetry plugin has that field, and no method that returns it.
+func embeddedStream(stream grpc.ServerTransportStream) grpc.ServerTransportStream {
+	wrapper := reflect.Indirect(reflect.ValueOf(stream))
+	if wrapper.Kind() != reflect.Struct {
+		return nil
+	}
+	field, ok := wrapper.Type().FieldByName("ServerTransportStream")
+	if !ok || !field.Anonymous {
+		return nil
+	}
+
+	value, err := wrapper.FieldByIndexErr(field.Index)
+	if err != nil || !value.CanInterface() {
+		return nil
+	}
+	inner, _ := reflect.TypeAssert[grpc.ServerTransportStream](value)
+	return inner
 }
 
 // substituteContext has a substitute for the transport stream of its parent.

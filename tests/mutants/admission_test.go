@@ -157,4 +157,14 @@ var admissionMutants = []mutant{
 		[]edit{{"contrib/fiberlock/fields.go", " && len(keyErr.Values) > 0", ""}},
 		test{pkg: "contrib/fiberlock", name: "TestKeys_CanonicalRejectsXMLInsideJSON"},
 	},
+	{
+		"behind the OpenTelemetry plugin of grpc-go, a retry charges again",
+		[]edit{{"grpclock/transport.go", "stream = embeddedStream(stream)", "stream = nil"}},
+		test{pkg: "tests/rpc", name: "TestPlugin_HandlerOutlivesItsClient"},
+	},
+	{
+		"behind the OpenTelemetry plugin of grpc-go, a handler ignores the deadline of its server",
+		[]edit{{"grpclock/transport.go", "stream = embeddedStream(stream)", "return ctx"}},
+		test{pkg: "tests/rpc", name: "TestPlugin_HandlerEndsAtTheServersDeadline"},
+	},
 }

@@ -19,6 +19,7 @@ import (
 	pb "google.golang.org/grpc/interop/grpc_testing"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/latchkit/latchkit/contrib/connectlock"
 	"github.com/latchkit/latchkit/core"
@@ -167,6 +168,16 @@ func serveGRPC(t *testing.T, server *grpc.Server) string {
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
 	return listener.Addr().String()
+}
+
+// serveInMemory serves until the test ends, and returns a client. It works in a synctest bubble.
+func serveInMemory(t *testing.T, server *grpc.Server, opts ...grpc.DialOption) client {
+	listener := bufconn.Listen(1 << 16)
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(server.Stop)
+
+	dialer := grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })
+	return grpcClient(t, "passthrough:///shop", append(opts, dialer)...)
 }
 
 // serveHTTP serves HTTP/1.1 and HTTP/2 without TLS until the test ends, and returns the address.

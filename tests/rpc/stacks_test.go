@@ -56,6 +56,9 @@ var stacks = map[string]func(*testing.T, lockConfig, handler) client{
 	"grpc-go": func(t *testing.T, config lockConfig, h handler) client {
 		return grpcClient(t, serveGRPC(t, newGRPCServer(config, h, grpcMiddleware()...)))
 	},
+	"grpc-go, OpenTelemetry plugin": func(t *testing.T, config lockConfig, h handler) client {
+		return grpcClient(t, serveGRPC(t, newGRPCServer(config, h, append(grpcMiddleware(), newPlugin())...)))
+	},
 	"grpc-go in net/http, gzip": func(t *testing.T, config lockConfig, h handler) client {
 		addr := serveHTTP(t, newGRPCServer(config, h, grpcMiddleware()...))
 		return grpcClient(t, addr, grpc.WithDefaultCallOptions(grpc.UseCompressor(gzip.Name)))
