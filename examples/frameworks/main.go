@@ -50,7 +50,7 @@ func run(ctx context.Context, out io.Writer, redisAddr string) error {
 		return fmt.Errorf("ping Redis at %s: %w", redisAddr, err)
 	}
 
-	locks, err := newLocks(rdb)
+	locks, err := newLocks(rdb, "frameworks:lock:")
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/latchkit/latchkit/examples/internal/demo/rpc"
 )
 
+const methodPay = "/shop.Orders/Pay"
+
 // A server is one framework's server on loopback, together with its client.
 type server struct {
 	name string

@@ -29,14 +29,15 @@ import (
 )
 
 // newLocks creates the engine of all three frameworks. Spans go to OpenTelemetry's global provider.
-// Give rdb DialerRetries: 1.
+// Give rdb DialerRetries: 1. Every engine and instance needs the same prefix, such as "shop:lock:",
+// or they do not exclude each other.
 //
 // During an outage locks are local, so duplicates on different instances can both run. A wrong address
 // looks like an outage, so run the start-up check on an engine without the fallback. "On Redis" in
 // docs/production.md has that engine, which jobs need too, and the page has the shutdown.
-func newLocks(rdb redis.UniversalClient) (*core.Locks, error) {
+func newLocks(rdb redis.UniversalClient, prefix string) (*core.Locks, error) {
 	backend := fallback.Wrap(core.Redis(rdb), fallback.WithMaxMemory(64<<20))
-	locks, err := core.New(backend, core.WithPrefix("frameworks:lock:"), core.WithTracer(otellock.New()))
+	locks, err := core.New(backend, core.WithPrefix(prefix), core.WithTracer(otellock.New()))
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +48,9 @@ func newLocks(rdb redis.UniversalClient) (*core.Locks, error) {
 // service takes payments through gin, echo and gRPC. They exclude each other because all three name
 // the key "order", as in order:42. Its ids are text. If you parse yours, wrap each key function in Int
 // or UUID, or 042 and 42 get different locks.
+//
+// Each lock has WithDetached. Otherwise a client that times out would cancel its payment after the
+// charge, and its retry would charge again.
 type service struct {
 	// mayPay runs before the lock, so that nobody can lock another user's order.
 	mayPay func(ctx context.Context, authorization, order string) bool
@@ -56,7 +60,8 @@ type service struct {
 	payIfUnpaid func(ctx context.Context, order string) error
 }
 
-// pay sets a deadline, because a lock is renewed for as long as its handler runs.
+// pay sets a deadline, because a lock is renewed for as long as its handler runs, and a client
+// cannot end a detached handler. Every handler that you add needs one too.
 func (s service) pay(ctx context.Context, order string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -85,7 +90,7 @@ func (s service) newGinServer() *http.Server {
 
 	r := gin.New()
 	r.Use(gin.Recovery())
-	r.POST("/orders/:order/pay", auth, ginlock.ByParam("order"), pay)
+	r.POST("/orders/:order/pay", auth, ginlock.ByParam("order", ginlock.WithDetached()), pay)
 	return newHTTPServer(r)
 }
 
@@ -112,7 +117,7 @@ func (s service) newEchoServer() *http.Server {
 
 	e := echo.New()
 	e.Use(middleware.Recover())
-	e.POST("/orders/:order/pay", pay, auth, echolock.ByParam("order"))
+	e.POST("/orders/:order/pay", pay, auth, echolock.ByParam("order", echolock.WithDetached()))
 	return newHTTPServer(e)
 }
 
@@ -135,11 +140,9 @@ type (
 	payReply   = wrapperspb.StringValue
 )
 
-const methodPay = "/shop.Orders/Pay"
-
 // newGRPCServer returns a server on which the caller registers s.
 func (s service) newGRPCServer() *grpc.Server {
-	// This denies every other method, health checks too, so add yours.
+	// This denies every other type of request, health checks too, so add yours.
 	auth := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		payment, isPayment := req.(*payRequest)
 		authorization := metadata.ValueFromIncomingContext(ctx, "authorization")
@@ -149,26 +152,34 @@ func (s service) newGRPCServer() *grpc.Server {
 		return next(ctx, req)
 	}
 
+	// This locks every unary method. Once you have reads, or requests without an order, choose with
+	// WithMethods and the generated constants, because a wrong name locks nothing.
 	order := grpclock.Named("order", grpclock.Field("value"))
-	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithMethods(methodPay))
-	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()), grpc.ChainUnaryInterceptor(hideFailures, auth, lock))
+	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithDetached())
+	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()),
+		grpc.ChainUnaryInterceptor(hideFailures, auth, lock), grpc.ChainStreamInterceptor(denyStreams))
 }
 
-var errInternal = status.Error(codes.Internal, "internal error")
+// denyStreams denies every stream, reflection too. Unary interceptors do not run for a stream, so it
+// needs its own authorization and recovery. "Streams" in docs/rpc.md has its lock.
+func denyStreams(any, grpc.ServerStream, *grpc.StreamServerInfo, grpc.StreamHandler) error {
+	return status.Error(codes.PermissionDenied, "streams are not allowed")
+}
 
-// hideFailures turns a panic, or an error without a status, into INTERNAL. grpc-go would let the first
-// end the process, and send the text of the second to the client.
-func hideFailures(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (reply any, err error) {
+// hideFailures logs and replaces a panic, or an error without a status. grpc-go would let the first
+// end the process, and send the text of the second to the client. A context's error keeps its code.
+func hideFailures(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (reply any, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {
 			slog.ErrorContext(ctx, "handler panicked", "panic", cause, "stack", string(debug.Stack()))
-			err = errInternal
+			err = status.Error(codes.Internal, "internal error")
 		}
 	}()
 
 	reply, err = next(ctx, req)
 	if _, hasStatus := status.FromError(err); !hasStatus {
-		return nil, errInternal
+		slog.ErrorContext(ctx, "call failed", "method", info.FullMethod, "error", err)
+		return nil, status.Error(status.FromContextError(err).Code(), "the call has failed")
 	}
 	return reply, err
 }
