@@ -17,7 +17,7 @@ const shutdownTimeout = 20 * time.Second
 // config must be the same in all instances.
 type config struct {
 	RedisAddr   string // if empty, the locks are in PostgreSQL
-	LockPrefix  string // such as "shop:lock:"
+	LockPrefix  string // such as "shop:lock:"; every engine and instance needs the same
 	PostgresURL string
 	SQLiteFile  string // used if PostgresURL is empty
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"time"
@@ -79,6 +80,7 @@ func handle(pay payFunc) gin.HandlerFunc {
 		case errors.Is(err, errAlreadyPaid):
 			c.Status(http.StatusConflict)
 		default:
+			slog.Error("payment failed", "order", c.Param("order"), "error", err)
 			c.Status(http.StatusInternalServerError)
 			_ = c.Error(err) // the middleware responds with 503 if Fence has refused the lease
 		}

@@ -2,13 +2,20 @@ package main
 
 import (
 	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
 	"strings"
 	"testing"
 
+	"github.com/gin-gonic/gin"
+
 	"github.com/latchkit/latchkit/examples/internal/demo"
 	"github.com/latchkit/latchkit/internal/testutil/leakcheck"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 	"github.com/latchkit/latchkit/internal/testutil/redistest"
 )
 
@@ -36,5 +43,17 @@ func checkOutput(t *testing.T, redisAddr string) {
 	}
 	if got := somePaidTwice.ReplaceAllString(out.String(), "${1}10\n"); !strings.Contains(string(readme), "```\n"+got+"```") {
 		t.Errorf("the output differs from the README's:\n%s", &out)
+	}
+}
+
+func TestHandle_FailedPaymentIsLogged(t *testing.T) {
+	log := logtest.Capture(t)
+	r := gin.New()
+	r.POST("/:order", handle(func(context.Context, string) (int64, error) { return 0, errors.New("no database") }))
+
+	response := httptest.NewRecorder()
+	r.ServeHTTP(response, httptest.NewRequest(http.MethodPost, "/42", nil))
+	if response.Code != http.StatusInternalServerError || !strings.Contains(log.String(), "no database") {
+		t.Errorf("the handler responded %d and logged %q, want 500 and the cause", response.Code, log)
 	}
 }

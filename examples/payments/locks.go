@@ -12,6 +12,7 @@ import (
 	"github.com/latchkit/latchkit/pglock"
 )
 
+// Every engine and instance needs the same prefix, or they do not exclude each other.
 var lockOptions = []core.Option{core.WithPrefix("payments:lock:"), core.WithTTL(lockTTL)}
 
 // openLocks keeps the locks and responses in Redis if there is one, and otherwise in the database.
