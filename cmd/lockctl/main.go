@@ -31,7 +31,7 @@ const usage = `Lockctl inspects the locks in Redis and forces their release.
   lockctl [flags] force KEY       release a lock, whoever holds it
 
 KEY can be pasted from ls, a log line, the debug page or redis-cli. ls also lists the joined keys that
-have START as a part. WAIT counts one waiter per process, except the holder's process.
+have START as a part. WAIT counts one waiter per engine, except the holder's engine.
 Exit codes: 0 success, 1 failure, 2 usage error, 3 KEY is free.
 
 `

@@ -33,7 +33,7 @@ type entry struct {
 	Completed bool     `json:"completed"`
 	Foreign   bool     `json:"foreign"`
 	Kind      string   `json:"kind"`
-	Waiters   int      `json:"waiters"`          // a lower bound: one per process except the holder's; -1 if unknown
+	Waiters   int      `json:"waiters"`          // a lower bound: one per engine except the holder's; -1 if unknown
 	Line      []waiter `json:"line,omitempty"`   // the first 10 waiters
 	Answer    int      `json:"answer,omitempty"` // size of the stored result in bytes
 	Holders   []holder `json:"holders"`
@@ -163,7 +163,7 @@ func printLock(out io.Writer, info core.Info) error {
 	return nil
 }
 
-// waiting describes the waiters that Redis knows: the first of each process, except the holder's.
+// waiting describes the waiters that Redis knows: the first of each engine, except the holder's.
 func waiting(info core.Info) string {
 	switch {
 	case info.Waiters > 0:

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
@@ -225,6 +226,32 @@ func (db *database) issueRole(role string) {
 func (db *database) revokeRole(role string) {
 	db.t.Helper()
 	db.exec(fmt.Sprintf(`DROP OWNED BY %[1]s; DROP ROLE %[1]s`, role))
+}
+
+func TestPage_KeepsResponsesOutOfTheServersLog(t *testing.T) {
+	advice := regexp.MustCompile("ALTER ROLE shop_locks [^`]+").FindString(readFile(t, page))
+
+	onEachDriver(t, func(t *testing.T, db *database) {
+		role := db.name
+		db.issueRole(role)
+		db.exec("ALTER ROLE " + role + " SET log_min_duration_statement = 0") // every statement counts as slow
+
+		// Each call has a new engine, and so new connections.
+		isLogged := func(key string) bool {
+			response := []byte("receipt of " + role + " for " + key)
+			must(t, acquire(t, db.with("user="+role).engine(), key).Complete(t.Context(), response, time.Hour))
+			log := readFile(t, filepath.Join(filepath.Dir(db.socket), "server.log"))
+			return strings.Contains(log, hex.EncodeToString(response))
+		}
+
+		if !isLogged("order:42") {
+			t.Error("without the page's setting, the server's log lacks the response")
+		}
+		db.exec(strings.Replace(advice, "shop_locks", role, 1))
+		if isLogged("order:43") {
+			t.Errorf("after %q, the server's log has the response", advice)
+		}
+	})
 }
 
 func TestPage_SQL(t *testing.T) {
