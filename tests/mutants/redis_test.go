@@ -171,4 +171,14 @@ var redisMutants = []mutant{
 		[]edit{{"core/internal/redisconn/pubsub.go", `w.guard.Call("Redis client (pub/sub)", fn)`, "func() bool { defer func() { _ = recover() }(); fn(); return true }()"}},
 		test{pkg: "core/internal/redisconn", name: "TestPanic_InSubscriptionMakesWaitersPoll/first_connection"},
 	},
+	{
+		"a large result shares a pipeline",
+		[]edit{{"core/internal/redisconn/request.go", " || r.Size > maxSharedSize", ""}},
+		test{pkg: "core/internal/redisconn", name: "TestPipeline_LargeResultGoesAlone"},
+	},
+	{
+		"a large result that Redis refuses leaves no completion",
+		[]edit{{"core/internal/redisstore/release.go", "after.Result = nil", "after = driver.After{}"}},
+		test{pkg: "core/internal/redisstore", name: "TestRelease_ResultTooLarge"},
+	},
 }

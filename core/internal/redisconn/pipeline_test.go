@@ -114,6 +114,58 @@ func TestPipeline_SentAtOnceWhileThereIsRoom(t *testing.T) {
 	}
 }
 
+// A large result shares no pipeline, because the server may close the connection on it.
+func TestPipeline_LargeResultGoesAlone(t *testing.T) {
+	for size, wantLengths := range map[int][]int{64 << 10: {1, 3}, 64<<10 + 1: {1, 1, 2}} {
+		rdb := offlineClient(t, 4) // room for one pipeline
+		synctest.Test(t, func(t *testing.T) {
+			server := &recordingServer{slowServer: slowServer{time.Now()}}
+			rdb.AddHook(server)
+			store := redisstore.New(rdb)
+
+			// The first release takes the room, so the other three would share the next pipeline.
+			var all sync.WaitGroup
+			for i, resultSize := range []int{1, 1, size, 1} {
+				all.Go(func() {
+					_, err := store.Release(t.Context(), hold(fmt.Sprint(i)), driver.After{Keep: time.Minute, Result: make([]byte, resultSize)})
+					want(t, err, driver.ErrTaken)
+				})
+				synctest.Wait()
+			}
+			all.Wait()
+
+			if !slices.Equal(server.lengths, wantLengths) {
+				t.Errorf("with a result of %d bytes, the pipelines had %v commands, want %v", size, server.lengths, wantLengths)
+			}
+		})
+	}
+}
+
+// recordingServer records how many commands each pipeline has.
+type recordingServer struct {
+	slowServer
+
+	mu      sync.Mutex
+	lengths []int
+}
+
+func (r *recordingServer) ProcessHook(redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error { return r.record(ctx, []redis.Cmder{cmd}) }
+}
+
+func (r *recordingServer) ProcessPipelineHook(redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return r.record
+}
+
+func (r *recordingServer) record(ctx context.Context, cmds []redis.Cmder) error {
+	if !isDryRun(cmds) {
+		r.mu.Lock()
+		r.lengths = append(r.lengths, len(cmds))
+		r.mu.Unlock()
+	}
+	return r.process(ctx, cmds)
+}
+
 // A pipeline that has been silent for four round trips stops counting against the limit.
 func TestPipeline_SilentOneGivesUpItsPlace(t *testing.T) {
 	rdb := offlineClient(t, 4)

@@ -208,7 +208,8 @@ func TestScripts_ReloadedAfterFlush(t *testing.T) {
 }
 
 // The server closes the connection on a result that is too large. The work is marked as completed
-// without it, and other callers are not affected.
+// without it, and the calls of others succeed. One of them may get the closed connection from
+// go-redis' pool, and then repeats its command.
 func TestRelease_ResultTooLarge(t *testing.T) {
 	redistest.RetryIfStarved(t, func(t testing.TB) {
 		s := redistest.Start(t, redistest.WithArgs("--proto-max-bulk-len", "1mb"))
@@ -219,8 +220,8 @@ func TestRelease_ResultTooLarge(t *testing.T) {
 			others.Go(func() {
 				for ctx.Err() == nil {
 					h := hold(fmt.Sprint("other", i))
-					grant, err := store.Acquire(t.Context(), h)
-					if err = errors.Join(err, release(store, h)); err != nil || grant.Repeated {
+					_, err := store.Acquire(t.Context(), h)
+					if err = errors.Join(err, release(store, h)); err != nil {
 						t.Errorf("another caller's command was lost: %v", err)
 						return
 					}
