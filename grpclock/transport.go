@@ -25,8 +25,8 @@ type nativeStream interface {
 const maxWrappers = 100
 
 // transportContext returns the context that grpc-go created for the call, before any interceptor
-// changed it. Outside of a grpc-go server, or behind a wrapper that does not embed the transport
-// stream, it returns a context that never ends.
+// changed it. Outside of a grpc-go server, or behind a wrapper that [embeddedStream] cannot
+// follow, it returns a context that never ends.
 func transportContext(ctx context.Context) context.Context {
 	stream := grpc.ServerTransportStreamFromContext(ctx)
 	for depth := 0; stream != nil && depth < maxWrappers; depth++ {

@@ -34,7 +34,7 @@ import (
 //
 // During an outage locks are local, so duplicates on different instances can both run. A wrong address
 // looks like an outage, so run the start-up check on an engine without the fallback. "On Redis" in
-// docs/production.md has that engine, which jobs need too, and the page has the shutdown.
+// docs/production.md has that engine, jobLocks, which jobs need too, and the page has the shutdown.
 func newLocks(rdb redis.UniversalClient, prefix string) (*core.Locks, error) {
 	backend := fallback.Wrap(core.Redis(rdb), fallback.WithMaxMemory(64<<20))
 	locks, err := core.New(backend, core.WithPrefix(prefix), core.WithTracer(otellock.New()))
@@ -61,7 +61,8 @@ type service struct {
 }
 
 // pay sets a deadline, because a lock is renewed for as long as its handler runs, and a client
-// cannot end a detached handler. Every handler that you add needs one too.
+// cannot end a detached handler. A handler that you add needs a deadline too, and in gin and echo it
+// must log its own errors.
 func (s service) pay(ctx context.Context, order string) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -88,6 +89,7 @@ func (s service) newGinServer() *http.Server {
 		c.String(http.StatusOK, "paid")
 	}
 
+	// A route that you add needs auth too, and the lock if it changes the order.
 	r := gin.New()
 	r.Use(gin.Recovery())
 	r.POST("/orders/:order/pay", auth, ginlock.ByParam("order", ginlock.WithDetached()), pay)
@@ -115,6 +117,7 @@ func (s service) newEchoServer() *http.Server {
 		return c.String(http.StatusOK, "paid")
 	}
 
+	// A route that you add needs auth too, and the lock if it changes the order.
 	e := echo.New()
 	e.Use(middleware.Recover())
 	e.POST("/orders/:order/pay", pay, auth, echolock.ByParam("order", echolock.WithDetached()))
@@ -142,7 +145,7 @@ type (
 
 // newGRPCServer returns a server on which the caller registers s.
 func (s service) newGRPCServer() *grpc.Server {
-	// This denies every other type of request, health checks too, so add yours.
+	// This denies every request that is not a payRequest, health checks too, so add yours.
 	auth := func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 		payment, isPayment := req.(*payRequest)
 		authorization := metadata.ValueFromIncomingContext(ctx, "authorization")
@@ -152,8 +155,9 @@ func (s service) newGRPCServer() *grpc.Server {
 		return next(ctx, req)
 	}
 
-	// This locks every unary method. Once you have reads, or requests without an order, choose with
-	// WithMethods and the generated constants, because a wrong name locks nothing.
+	// This locks every unary method of yours, so each request needs the field "value". Once you have
+	// reads, or requests without an order, choose with WithMethods, or with PerMethod if the fields
+	// differ. Use the generated constants, because a wrong name locks nothing.
 	order := grpclock.Named("order", grpclock.Field("value"))
 	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithDetached())
 	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()),
@@ -168,6 +172,7 @@ func denyStreams(any, grpc.ServerStream, *grpc.StreamServerInfo, grpc.StreamHand
 
 // hideFailures logs and replaces a panic, or an error without a status. grpc-go would let the first
 // end the process, and send the text of the second to the client. A context's error keeps its code.
+// A status passes unchanged and is not logged, even a wrapped one from another service.
 func hideFailures(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (reply any, err error) {
 	defer func() {
 		if cause := recover(); cause != nil {

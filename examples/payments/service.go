@@ -99,6 +99,7 @@ func newRouter(locks *core.Locks, pay payFunc) http.Handler {
 	r.Use(ginlock.Idempotency(currentUser, idempotencyWindow, wait, ginlock.WithLocker(locks)))
 
 	// The payments of one order run one at a time. Int gives /orders/042 and /orders/42 the same lock.
+	// Every other route that changes an order needs this lock too.
 	r.POST("/orders/:order/payments",
 		requireIdempotencyKey,
 		ginlock.By(ginlock.Int(ginlock.Param("order")), wait, ginlock.WithLocker(locks)),

@@ -229,7 +229,7 @@ func (db *database) revokeRole(role string) {
 }
 
 func TestPage_KeepsResponsesOutOfTheServersLog(t *testing.T) {
-	advice := regexp.MustCompile("ALTER ROLE shop_locks [^`]+").FindString(readFile(t, page))
+	advice := regexp.MustCompile("ALTER ROLE shop [^`]+").FindString(readFile(t, page))
 
 	onEachDriver(t, func(t *testing.T, db *database) {
 		role := db.name
@@ -247,7 +247,7 @@ func TestPage_KeepsResponsesOutOfTheServersLog(t *testing.T) {
 		if !isLogged("order:42") {
 			t.Error("without the page's setting, the server's log lacks the response")
 		}
-		db.exec(strings.Replace(advice, "shop_locks", role, 1))
+		db.exec(strings.Replace(advice, "shop", role, 1))
 		if isLogged("order:43") {
 			t.Errorf("after %q, the server's log has the response", advice)
 		}
