@@ -166,7 +166,12 @@ func (tr *trial) awaitRelease(t *testing.T) {
 
 // send makes one attempt. Timeout middlewares take their duration from its header.
 func (tr *trial) send(ctx context.Context, try string, timeout time.Duration) response {
-	return do(ctx, tr.client, tr.url+"/"+string(tr.mode)+"/"+tr.id, `{"amount":5}`,
+	return tr.sendWith(ctx, tr.client, try, timeout)
+}
+
+// sendWith is like send, with another client than the service's.
+func (tr *trial) sendWith(ctx context.Context, client *http.Client, try string, timeout time.Duration) response {
+	return do(ctx, client, tr.url+"/"+string(tr.mode)+"/"+tr.id, `{"amount":5}`,
 		"X-Request-Id", try, "Origin", "https://"+try+".example", "X-Timeout", timeout.String())
 }
 

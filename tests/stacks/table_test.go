@@ -163,17 +163,18 @@ func sendTwice(t *testing.T, s *service, st stack, c client, m mode, style style
 	resumeOnce := sync.OnceFunc(func() { close(resume) })
 	defer resumeOnce()
 
+	// A client that leaves closes its connection, so it shares none. net/http reuses a connection just
+	// before it delivers a response without a body, whose request would then fail as canceled.
+	leaver := &http.Client{Transport: newTransport(t)}
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	left := make(chan struct{})
 	go func() {
 		defer close(left)
-		trial.send(ctx, firstTry, longTimeout)
+		trial.sendWith(ctx, leaver, firstTry, longTimeout)
 	}()
 	await(t, running, "the handler")
 
-	// If the response came before the client had left, the retry could get the same connection, and
-	// the cancellation would then close it.
 	leave()
 	await(t, left, "the client to leave")
 	if !s.framework.ignoresDisconnects {
