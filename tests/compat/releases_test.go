@@ -35,6 +35,7 @@ var releases = []release{
 	{commit: "40075cbe944ef43aef091af03addb8265a3086a8"},
 	{commit: "335465fd5cbefcbf1a7ba90f7372cae082386950"},
 	{commit: "2aca982ab01aca2cca21ad2da1e510303f594ce5"},
+	{commit: "a876785921852cf95792d43bca11c61bc085977d"},
 }
 
 type release struct {
