@@ -10,8 +10,9 @@ import (
 )
 
 // Close shuts the engine down. New and waiting Acquires fail with [ErrClosed], and the contexts of
-// all held leases are canceled with that cause. A function that has transferred its lease (see
-// [Lease.Transfer]) is not canceled, so that it can still send the token.
+// all held leases are canceled with that cause. To let their holders finish instead, call
+// [Locks.WaitIdle] first. A function that has transferred its lease (see [Lease.Transfer]) is not
+// canceled, so that it can still send the token.
 //
 // Close then waits until every lease is released or has expired, every function under [Do], [Once]
 // or [Lead] has returned, and the backend has stored every result. Leases are renewed meanwhile.

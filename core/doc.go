@@ -17,7 +17,8 @@
 //  2. An [Option] configures the engine or one call. Give [New] a [WithPrefix], and use the same one
 //     in all processes. [WithWait] and [WithTTL] are the next most common.
 //  3. [Locks] is the engine, which queues, waits and renews. Create one with [New] at start-up. At
-//     shutdown, stop the server and then call [Locks.Close] with a deadline of its own.
+//     shutdown, stop the servers and workers, let the last handlers finish with [Locks.WaitIdle],
+//     and then call [Locks.Close] with a deadline of its own.
 //  4. A [Locker] is the interface through which middlewares, [Do] and [Once] use the engine.
 //     [SetDefault] sets the one that middlewares use.
 //  5. A [Lease] is a held lock, from [Locks.Acquire], or from [FromContext] in a handler. It is

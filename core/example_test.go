@@ -111,6 +111,31 @@ func ExampleLocks_Acquire_reentry() {
 	// <nil> <nil>
 }
 
+func ExampleLocks_WaitIdle() {
+	locks, ctx := newLocal(), context.Background()
+	lease, err := locks.Acquire(ctx, "order:42")
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	go func() { // a handler that is still running after its server has stopped
+		defer lease.Release(ctx)
+		fmt.Println("the payment was canceled:", lease.Context().Err() != nil)
+	}()
+
+	waitCtx, cancelWait := context.WithTimeout(ctx, 15*time.Second)
+	defer cancelWait()
+	fmt.Println(locks.WaitIdle(waitCtx))
+
+	closeCtx, cancelClose := context.WithTimeout(ctx, 5*time.Second)
+	defer cancelClose()
+	fmt.Println(locks.Close(closeCtx))
+	// Output:
+	// the payment was canceled: false
+	// <nil>
+	// <nil>
+}
+
 func ExampleLocks_Close() {
 	locks, ctx := newLocal(), context.Background()
 	lease, err := locks.Acquire(ctx, "order:42")

@@ -71,6 +71,16 @@ var engineMutants = []mutant{
 		test{pkg: "core", name: "TestHandOff_StartsRenewal"},
 	},
 	{
+		"a shutdown cancels a payment, because WaitIdle returns while one lock is held",
+		[]edit{{"core/idle.go", "locks.activeHolds == 0", "locks.activeHolds <= 1"}},
+		test{pkg: "core", name: "TestWaitIdle_WaitsForEveryRelease"},
+	},
+	{
+		"a shutdown cancels a payment, because WaitIdle begins to close the engine",
+		[]edit{{"core/idle.go", "stop := locks.lockWhen(", "locks.beginClose()\nstop := locks.lockWhen("}},
+		test{pkg: "core", name: "TestWaitIdle_DeadlineCancelsNoLease"},
+	},
+	{
 		"a lease expires while Close waits for its work",
 		[]edit{{"core/close.go", "lease.cancelLocked(ErrClosed)", "lease.cancelLocked(ErrClosed)\nh.stopRenewalLocked()"}},
 		test{pkg: "core", name: "TestClose_RenewsUntilTheRelease"},
