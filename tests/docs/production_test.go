@@ -3,6 +3,7 @@ package docs
 import (
 	"context"
 	"database/sql"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -285,10 +286,12 @@ func productionBlock(t *testing.T, text string) block {
 }
 
 // buildProduction builds the page's program for each backend, with and without a fallback, in two
-// wrong orders, and with the payment of docs/fallback.md.
+// wrong orders, without WaitIdle, and with the payment of docs/fallback.md.
 func buildProduction(t *testing.T) string {
 	t.Helper()
 	service, _, err := splice("service.go", readText(t, "tests/docs/testdata/production/service.go"))
+	must(t, err)
+	wirings, _, err := splice("wirings.go", readText(t, "tests/docs/testdata/production/wirings.go"))
 	must(t, err)
 
 	replace := func(text, pattern, replacement string) string {
@@ -311,16 +314,20 @@ func buildProduction(t *testing.T) string {
 	}
 
 	toTest := strings.NewReplacer(`"`+docListen+`"`, "docListen", `":9090"`, "docGRPC",
-		`":9464"`, "docMetrics", `:9465"`, `"+docDebugPort`, "15*time.Second", "grace(15*time.Second)")
+		`":9464"`, "docMetrics", `:9465"`, `"+docDebugPort`, "15*time.Second", "grace(15*time.Second)",
+		"15 * time.Second", "grace(15*time.Second)", "locks.WaitIdle", "reportTimeUp(locks.WaitIdle)",
+		"Handler: newRouter(db)", "Handler: selectRouter(db), Protocols: serverProtocols()")
 	variants := map[string]map[string]string{}
 	for name, main := range map[string]string{
 		"postgres": onPostgres, "postgresfallback": withFallback,
 		"redis": withRedis(onPostgres), "redisfallback": withRedis(withFallback),
 		"enginefirst": stopFirst("3"), "tracerfirst": stopFirst("4"),
+		"nowaitidle": replace(onPostgres, `locks\.WaitIdle`, "func(context.Context) error { return nil }"),
 	} {
-		variants[name] = map[string]string{"main.go": toTest.Replace(main), "service.go": service}
+		variants[name] = map[string]string{"main.go": toTest.Replace(main), "service.go": service, "wirings.go": wirings}
 	}
-	variants["redisselling"] = map[string]string{"main.go": variants["redisfallback"]["main.go"], "service.go": sellThroughOutages(t, service)}
+	variants["redisselling"] = maps.Clone(variants["redisfallback"])
+	variants["redisselling"]["service.go"] = sellThroughOutages(t, service)
 	return buildVariants(t, "production", variants)
 }
 
@@ -425,10 +432,15 @@ func (d *deployment) beginPayments() (results func() (int, codes.Code)) {
 		grpcCode <- status.Code(d.conn.Invoke(ctx, "/shop.Orders/Pay", new(emptypb.Empty), new(emptypb.Empty)))
 	}()
 
-	for _, key := range []string{httpOrder, grpcOrder, jobsKey} {
+	d.awaitWork(httpOrder, grpcOrder, jobsKey)
+	return func() (int, codes.Code) { return <-httpStatus, <-grpcCode }
+}
+
+// awaitWork returns when the work under each key has begun.
+func (d *deployment) awaitWork(keys ...string) {
+	for _, key := range keys {
 		testwait.Until(d.t, "the work under "+key, func() bool { _, ok := d.started.Load(key); return ok })
 	}
-	return func() (int, codes.Code) { return <-httpStatus, <-grpcCode }
 }
 
 // shutDownDuringPayments runs an instance, and lets its payments finish only after it has stopped listening.

@@ -171,6 +171,15 @@ func (p process) terminate(t *testing.T) {
 	}
 }
 
+func (p process) hasEnded() bool {
+	select {
+	case <-p.ended:
+		return true
+	default:
+		return false
+	}
+}
+
 // wait waits for the process to exit with success.
 func (p process) wait(t *testing.T) {
 	t.Helper()
