@@ -28,6 +28,9 @@ const (
 	// sqllock's record.
 	idempotencyWindow = 24 * time.Hour
 	sweepInterval     = 10 * time.Minute
+	// payTimeout ends a payment that hangs, as on a row that another transaction has locked. Its
+	// client cannot end it, so it would keep its locks and one of the pool's few connections.
+	payTimeout = 10 * time.Second
 	// closeTimeout follows config.shutdownTimeout. Together they must fit into the time between
 	// SIGTERM and SIGKILL, which is 30 s by default in Kubernetes, less any preStop sleep.
 	closeTimeout = 5 * time.Second
@@ -85,7 +88,12 @@ func serve(ctx context.Context, out io.Writer, cfg config, db *store, pay payFun
 func shutDown(server *http.Server, locks *core.Locks, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
+
 	err := server.Shutdown(ctx)
+	if err == nil {
+		// Over HTTP/2 or behind http.TimeoutHandler, a handler whose client has left may still be running.
+		err = locks.WaitIdle(ctx)
+	}
 	return errors.Join(err, closeLocks(locks))
 }
 
@@ -133,7 +141,9 @@ func handlePayment(c *gin.Context, pay payFunc) {
 		return
 	}
 
-	paid, err := pay(c.Request.Context(), order, request.Cents)
+	ctx, cancel := context.WithTimeout(c.Request.Context(), payTimeout)
+	defer cancel()
+	paid, err := pay(ctx, order, request.Cents)
 	switch {
 	case err == nil:
 		c.JSON(http.StatusCreated, paid)

@@ -31,6 +31,7 @@ var areas = []struct {
 	{"sqllock", sqllockMutants},
 	{"gocronlock", gocronlockMutants},
 	{"checkout", checkoutMutants},
+	{"payments", paymentsMutants},
 	{"webhook", webhookMutants},
 	{"frameworks", frameworksMutants},
 	{"simulation", simulationMutants},
