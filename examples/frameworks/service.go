@@ -52,7 +52,8 @@ func newLocks(rdb redis.UniversalClient, prefix string) (*core.Locks, error) {
 // Each lock has WithDetached. Otherwise a client that times out would cancel its payment after the
 // charge, and its retry would charge again.
 type service struct {
-	// mayPay runs before the lock, so that nobody can lock another user's order.
+	// mayPay runs before the lock, so that nobody can lock another user's order. It guards every HTTP
+	// route, health checks too, and gets an empty order for one without the parameter :order.
 	mayPay func(ctx context.Context, authorization, order string) bool
 
 	// payIfUnpaid runs under the lock, and must stop when ctx ends. A later duplicate runs too, so it
@@ -74,7 +75,10 @@ func (s service) pay(ctx context.Context, order string) error {
 	return err
 }
 
-func (s service) newGinServer() *http.Server {
+func (s service) newGinServer() *http.Server  { return newHTTPServer(s.newGinRouter()) }
+func (s service) newEchoServer() *http.Server { return newHTTPServer(s.newEchoRouter()) }
+
+func (s service) newGinRouter() *gin.Engine {
 	auth := func(c *gin.Context) {
 		if !s.mayPay(c.Request.Context(), c.GetHeader("Authorization"), c.Param("order")) {
 			c.AbortWithStatus(http.StatusForbidden)
@@ -89,14 +93,15 @@ func (s service) newGinServer() *http.Server {
 		c.String(http.StatusOK, "paid")
 	}
 
-	// A route that you add needs auth too, and the lock if it changes the order.
 	r := gin.New()
-	r.Use(gin.Recovery())
-	r.POST("/orders/:order/pay", auth, ginlock.ByParam("order", ginlock.WithDetached()), pay)
-	return newHTTPServer(r)
+	r.Use(gin.Recovery(), auth)
+
+	// A route that you add needs the lock too if it changes the order.
+	r.POST("/orders/:order/pay", ginlock.ByParam("order", ginlock.WithDetached()), pay)
+	return r
 }
 
-func (s service) newEchoServer() *http.Server {
+func (s service) newEchoRouter() *echo.Echo {
 	auth := func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
 			order, err := echoOrder(c)
@@ -117,11 +122,12 @@ func (s service) newEchoServer() *http.Server {
 		return c.String(http.StatusOK, "paid")
 	}
 
-	// A route that you add needs auth too, and the lock if it changes the order.
 	e := echo.New()
-	e.Use(middleware.Recover())
-	e.POST("/orders/:order/pay", pay, auth, echolock.ByParam("order", echolock.WithDetached()))
-	return newHTTPServer(e)
+	e.Use(middleware.Recover(), auth)
+
+	// A route that you add needs the lock too if it changes the order.
+	e.POST("/orders/:order/pay", pay, echolock.ByParam("order", echolock.WithDetached()))
+	return e
 }
 
 // echoOrder returns the id that ByParam locks. echo leaves it escaped if the URL has a RawPath.
@@ -156,8 +162,8 @@ func (s service) newGRPCServer() *grpc.Server {
 	}
 
 	// This locks every unary method of yours, so each request needs the field "value". Once you have
-	// reads, or requests without an order, choose with WithMethods, or with PerMethod if the fields
-	// differ. Use the generated constants, because a wrong name locks nothing.
+	// reads, or requests without an order, choose every method that changes an order with WithMethods,
+	// or with PerMethod if the fields differ. Use the generated constants, because a wrong name locks nothing.
 	order := grpclock.Named("order", grpclock.Field("value"))
 	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithDetached())
 	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()),

@@ -38,6 +38,16 @@ var frameworksMutants = []mutant{
 		test{pkg: "examples/frameworks", name: "TestService_ClientLeavesDuringTheCharge/gRPC"},
 	},
 	{
+		"an added gin route has no authorization",
+		[]edit{{frameworksService, "gin.Recovery(), auth)", "gin.Recovery())"}, {frameworksService, "ginlock.ByParam(", "auth, ginlock.ByParam("}},
+		test{pkg: "examples/frameworks", name: "TestAddedRoute_IsAuthorized/gin"},
+	},
+	{
+		"an added echo route has no authorization",
+		[]edit{{frameworksService, "middleware.Recover(), auth)", "middleware.Recover())"}, {frameworksService, "echolock.ByParam(", "auth, echolock.ByParam("}},
+		test{pkg: "examples/frameworks", name: "TestAddedRoute_IsAuthorized/echo"},
+	},
+	{
 		"an added method has no lock",
 		[]edit{{frameworksService, "grpclock.WithDetached()", "grpclock.WithDetached(), grpclock.WithMethods(methodPay)"}},
 		test{pkg: "examples/frameworks", name: "TestAddedMethod_IsLocked"},
