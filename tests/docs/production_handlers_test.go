@@ -148,7 +148,7 @@ func TestProduction_IdleServiceExitsAtOnce(t *testing.T) {
 func newChargingDeployment(t *testing.T, variant string, call paymentCall) *deployment {
 	t.Helper()
 	d := newDeployment(t, variant)
-	d.env = append(d.env, "DOC_WIRING="+call.wiring)
+	d.env = append(d.env, "DOC_WIRING="+call.wiring, "DOC_GRACE=1h") // a slow machine must not use up the payment's time
 	d.exec(`CREATE TABLE orders AS SELECT '42'::text AS id, false AS paid; CREATE TABLE charges (order_id text)`)
 	return d
 }

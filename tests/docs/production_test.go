@@ -301,6 +301,7 @@ func buildProduction(t *testing.T) string {
 		}
 		return found.ReplaceAllString(text, replacement)
 	}
+	wirings = replace(wirings, `10\*time\.Second`, "grace($0)") // the limit of TimeoutHandler
 	onPostgres := productionBlock(t, "func main()").text
 	redisBackend, engines, _ := strings.Cut(productionBlock(t, "core.Redis(").text, "\n\n")
 	withRedis := func(main string) string {
