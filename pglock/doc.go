@@ -10,8 +10,8 @@
 //
 // # Limits
 //
-//   - A lock waits for a commit, and a stored result for another. Each [Backend] call opens up
-//     to 9 connections. Use Redis for a key that is locked most of the time.
+//   - A lock waits for a commit, and a stored result for another. Each call of [Backend] opens
+//     up to 9 connections. Use Redis for a key that is locked most of the time.
 //   - Locks are exclusive. [core.WithShared], [core.WithLimit], [core.WithFair] and
 //     [core.WithReplicas] return [core.ErrInvalidOption].
 //   - Waiters are not woken. They read the key's row after about 4 ms, slowing to ten times a second.

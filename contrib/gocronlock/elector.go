@@ -43,6 +43,7 @@ var ErrNotLeader = errors.New("gocronlock: not the leader")
 //     keeps the key until the engine is closed, but for at most a minute, and no machine starts jobs
 //     meanwhile. Close the engine after the scheduler's Shutdown. A run that may go on for more than
 //     a minute after the stop needs WithDistributedLocker, or it can overlap the next leader's.
+//     [core.Locks.WaitIdle] counts that key as held, so it waits until its deadline.
 type Elector struct {
 	firstResult chan struct{} // closed when the first attempt has succeeded or failed
 	firstOnce   sync.Once

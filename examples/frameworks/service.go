@@ -162,8 +162,8 @@ func (s service) newGRPCServer() *grpc.Server {
 	}
 
 	// This locks every unary method of yours, so each request needs the field "value". Once you have
-	// reads, or requests without an order, choose every method that changes an order with WithMethods,
-	// or with PerMethod if the fields differ. Use the generated constants, because a wrong name locks nothing.
+	// reads, or requests without an order, give WithMethods every method that changes an order, or use
+	// PerMethod if the fields differ. Use the generated constants, because a wrong name locks nothing.
 	order := grpclock.Named("order", grpclock.Field("value"))
 	lock := grpclock.UnaryServerInterceptor(order, grpclock.WithDetached())
 	return grpc.NewServer(grpc.StatsHandler(otelgrpc.NewServerHandler()),
