@@ -36,6 +36,7 @@ var releases = []release{
 	{commit: "335465fd5cbefcbf1a7ba90f7372cae082386950"},
 	{commit: "2aca982ab01aca2cca21ad2da1e510303f594ce5"},
 	{commit: "a876785921852cf95792d43bca11c61bc085977d"},
+	{commit: "95135baba21659638ec5def1a3cf46eebb093198"},
 }
 
 type release struct {
