@@ -26,6 +26,15 @@ func exit() { os.Exit(0) }
 
 var programRewrites = strings.NewReplacer(`"`+docRedis+`"`, "docRedis")
 
+// replaceOnce replaces old in the text of a program, and fails the test unless it occurs exactly once.
+func replaceOnce(t *testing.T, text, old, replacement string) string {
+	t.Helper()
+	if strings.Count(text, old) != 1 {
+		t.Fatalf("the program does not contain %q exactly once:\n%s", old, text)
+	}
+	return strings.Replace(text, old, replacement, 1)
+}
+
 // buildProgram builds a block that is a program.
 func buildProgram(t *testing.T, b block) string {
 	t.Helper()

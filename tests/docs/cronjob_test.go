@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -55,12 +54,9 @@ func readResult(ctx context.Context) (int, error) {
 }
 `
 
-// nightlyLoop matches the loop in the first program of docs/jobs.md.
-var nightlyLoop = regexp.MustCompile(`(?s)\tfor ; ; .*?\n\t}\n`)
-
-// buildCronJob builds that program with the page's block for cron in place of the loop, and with
-// shorter times. The variant "documented" has no other change, "impatient" has a second instead of
-// the hour, and "unclosed" does not call Close.
+// buildCronJob builds the first program of docs/jobs.md with the page's block for cron in place of the
+// call of reportNightly, and with shorter times. The variant "documented" has no other change,
+// "impatient" has a second instead of the hour, and "unclosed" does not call Close.
 func buildCronJob(t *testing.T) string {
 	t.Helper()
 	nightly, err := findBlock("docs/jobs.md", "func makeReport(")
@@ -68,13 +64,8 @@ func buildCronJob(t *testing.T) string {
 	ending, err := findBlock("docs/jobs.md", "locks.Close(ctx)")
 	must(t, err)
 
-	replace := func(text, old, replacement string) string {
-		if old == "" || strings.Count(text, old) != 1 {
-			t.Fatalf("the job does not contain %q exactly once:\n%s", old, text)
-		}
-		return strings.Replace(text, old, replacement, 1)
-	}
-	job := replace(programRewrites.Replace(nightly.text), nightlyLoop.FindString(nightly.text), ending.text)
+	replace := func(text, old, replacement string) string { return replaceOnce(t, text, old, replacement) }
+	job := replace(programRewrites.Replace(nightly.text), "reportNightly(context.Background(), locks)\n", ending.text)
 	job = replace(job, "time.Now().UTC().Format(time.DateOnly)", `"today"`)
 	job = replace(job, "return 42, nil", "return readResult(ctx)")
 	job = replace(job, "ctx, cancel :=", fmt.Sprintf("log.Print(%q)\nctx, cancel :=", onceReturned))

@@ -16,7 +16,8 @@
 // fails as its work ends.
 //
 // The program of docs/production.md runs as a process, with testdata/production as the reader's code.
-// It gets SIGTERM during payments, also those that outlive their HTTP server.
+// It gets SIGTERM during payments, also those that outlive their HTTP server, and during the messages
+// and jobs of docs/jobs.md.
 // With LATCHKIT_REQUIRE_PROMTOOL=1, promtool evaluates the shipped alerts on its metrics.
 package docs
 

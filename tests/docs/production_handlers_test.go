@@ -6,8 +6,6 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-
-	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
 
 // A paymentCall is a payment of order 42 through a router of testdata/production/wirings.go.
@@ -45,10 +43,7 @@ func TestProduction_DeploymentChargesOnce(t *testing.T) {
 				old.terminate(t)
 
 				// Without WaitIdle, the engine would be closed as soon as the leader has stopped.
-				testwait.Until(t, "the leader to stop", func() bool {
-					info, err := d.locks.Inspect(t.Context(), jobsKey)
-					return err == nil && !info.Held
-				})
+				d.awaitStoppedLeading()
 				d.finishAndRetry(old, call)
 			})
 		}
@@ -133,13 +128,7 @@ func TestProduction_IdleServiceExitsAtOnce(t *testing.T) {
 			d := newDeployment(t, variant)
 			service := d.start("DOC_GRACE=1h")
 			d.awaitWork(jobsKey)
-
-			service.terminate(t)
-			testwait.Until(t, "the service to exit", service.hasEnded)
-			service.wait(t)
-			if out := service.out.String(); out != "" {
-				t.Errorf("the service printed %q, want nothing", out)
-			}
+			d.wantQuietExit(service)
 		})
 	}
 }

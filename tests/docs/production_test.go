@@ -3,6 +3,7 @@ package docs
 import (
 	"context"
 	"database/sql"
+	"io"
 	"maps"
 	"net"
 	"net/http"
@@ -112,11 +113,7 @@ func TestProduction_ShutdownWithOpenStreams(t *testing.T) {
 	d := newDeployment(t, "postgres")
 	service := d.start("DOC_GRACE=10ms")
 
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+d.httpAddr+"/stream", nil)
-	must(t, err)
-	stream, err := http.DefaultClient.Do(req)
-	must(t, err)
-	defer stream.Body.Close()
+	defer d.openStream().Close()
 	watch, err := grpc_health_v1.NewHealthClient(d.conn).Watch(t.Context(), new(grpc_health_v1.HealthCheckRequest))
 	must(t, err)
 	_, err = watch.Recv()
@@ -286,7 +283,7 @@ func productionBlock(t *testing.T, text string) block {
 }
 
 // buildProduction builds the page's program for each backend, with and without a fallback, in two
-// wrong orders, without WaitIdle, and with the payment of docs/fallback.md.
+// wrong orders, without WaitIdle, with the payment of docs/fallback.md, and with the consumer of docs/jobs.md.
 func buildProduction(t *testing.T) string {
 	t.Helper()
 	service, _, err := splice("service.go", readText(t, "tests/docs/testdata/production/service.go"))
@@ -317,18 +314,21 @@ func buildProduction(t *testing.T) string {
 	toTest := strings.NewReplacer(`"`+docListen+`"`, "docListen", `":9090"`, "docGRPC",
 		`":9464"`, "docMetrics", `:9465"`, `"+docDebugPort`, "15*time.Second", "grace(15*time.Second)",
 		"15 * time.Second", "grace(15*time.Second)", "locks.WaitIdle", "reportTimeUp(locks.WaitIdle)",
+		"3*time.Second, waitFor(workers", "workerGrace(3*time.Second), waitFor(workers",
 		"Handler: newRouter(db)", "Handler: selectRouter(db), Protocols: serverProtocols()")
 	variants := map[string]map[string]string{}
 	for name, main := range map[string]string{
 		"postgres": onPostgres, "postgresfallback": withFallback,
 		"redis": withRedis(onPostgres), "redisfallback": withRedis(withFallback),
 		"enginefirst": stopFirst("3"), "tracerfirst": stopFirst("4"),
-		"nowaitidle": replace(onPostgres, `locks\.WaitIdle`, "func(context.Context) error { return nil }"),
+		"nowaitidle": replace(onPostgres, `(locks|jobLocks)\.WaitIdle`, "func(context.Context) error { return nil }"),
 	} {
 		variants[name] = map[string]string{"main.go": toTest.Replace(main), "service.go": service, "wirings.go": wirings}
 	}
 	variants["redisselling"] = maps.Clone(variants["redisfallback"])
 	variants["redisselling"]["service.go"] = sellThroughOutages(t, service)
+	variants["postgresconsumer"] = withConsumer(t, variants["postgres"])
+	variants["redisconsumer"] = withConsumer(t, variants["redisfallback"])
 	return buildVariants(t, "production", variants)
 }
 
@@ -349,6 +349,7 @@ type deployment struct {
 
 	started sync.Map      // the keys whose work has begun
 	finish  chan struct{} // closing it ends the work of the payments
+	endless sync.Map      // the keys whose work runs until it is canceled, like that of jobsKey
 }
 
 func newDeployment(t *testing.T, variant string) *deployment {
@@ -389,7 +390,7 @@ func newDeployment(t *testing.T, variant string) *deployment {
 // serveWork is the other end of the program's function work. A job runs until it is canceled.
 func (d *deployment) serveWork(_ http.ResponseWriter, r *http.Request) {
 	key, finish := strings.TrimPrefix(r.URL.Path, "/"), d.finish
-	if key == jobsKey {
+	if _, isEndless := d.endless.Load(key); isEndless || key == jobsKey {
 		finish = nil
 	}
 	d.started.Store(key, true)
@@ -465,6 +466,38 @@ func (d *deployment) awaitStoppedListening() {
 			}
 			return err != nil
 		})
+	}
+}
+
+// awaitStoppedLeading returns when step 2 of the shutdown has begun.
+func (d *deployment) awaitStoppedLeading() {
+	testwait.Until(d.t, "the leader to stop", func() bool { return d.isFree(jobsKey) })
+}
+
+// isFree reports whether key is neither held nor completed.
+func (d *deployment) isFree(key string) bool {
+	info, err := d.locks.Inspect(d.t.Context(), key)
+	return err == nil && !info.Held && !info.Completed
+}
+
+// openStream begins an HTTP response that keeps the server's Shutdown waiting until it is closed.
+func (d *deployment) openStream() io.Closer {
+	d.t.Helper()
+	req, err := http.NewRequestWithContext(d.t.Context(), http.MethodGet, "http://"+d.httpAddr+"/stream", nil)
+	must(d.t, err)
+	stream, err := http.DefaultClient.Do(req)
+	must(d.t, err)
+	return stream.Body
+}
+
+// wantQuietExit sends SIGTERM, after which service must exit with success and without a line in its log.
+func (d *deployment) wantQuietExit(service process) {
+	d.t.Helper()
+	service.terminate(d.t)
+	testwait.Until(d.t, "the service to exit", service.hasEnded)
+	service.wait(d.t)
+	if out := service.out.String(); out != "" {
+		d.t.Errorf("the service printed %q, want nothing", out)
 	}
 }
 

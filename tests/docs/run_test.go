@@ -180,7 +180,8 @@ func TestNightlyJob_RunsOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	job := readPage("docs/jobs.md", string(text)).blocks[0]
-	job.text = strings.NewReplacer("time.Sleep(10 * time.Minute)", "exit()", "now.Hour() < 2", "now.Hour() < 0").Replace(job.text)
+	job.text = replaceOnce(t, job.text, "select {", "exit()\nselect {")
+	job.text = replaceOnce(t, job.text, "now.Hour() >= 2", "now.Hour() >= 0")
 	program := buildProgram(t, job)
 	outputs := make(chan string)
 	for range 3 {

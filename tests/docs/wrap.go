@@ -43,7 +43,7 @@ var imports = map[string]string{
 // importsOf returns imports, with the versions of rand and echo that text needs.
 func importsOf(text string) map[string]string {
 	paths := maps.Clone(imports)
-	if strings.Contains(text, "rand.Perm(") {
+	if strings.Contains(text, "rand.Perm(") || strings.Contains(text, "rand.N(") {
 		paths["rand"] = "math/rand/v2"
 	}
 	if usesPackage(text, "echootel") {
@@ -127,8 +127,17 @@ var pagePreludes = map[string]string{
 	"docs/production.md":      "\nvar tracer core.Tracer\nvar checkLocks func(context.Context, *core.Locks) error\n",
 	"docs/getting-started.md": "\nvar newTracer func() *otellock.Tracer\nvar newBackend func() core.Backend\n",
 	"docs/rpc.md":             "\nvar accounts []string\nvar transfer func(context.Context, []*core.Lease) (*struct{}, error)\n",
-	"docs/jobs.md":            "\nvar err error\nvar logErrors gocron.JobOption\n",
 	"docs/fencing.md":         "\nvar tx *sql.Tx\nvar both *core.MultiLease\n",
+	"docs/jobs.md": `
+var (
+	err                    error
+	logErrors              gocron.JobOption
+	workers                sync.WaitGroup
+	workerCtx              context.Context
+	jobLocks               *core.Locks
+	consume, reportNightly func(context.Context, *core.Locks)
+)
+`,
 	"docs/fallback.md": `
 var (
 	tx          *sql.Tx
@@ -165,6 +174,7 @@ var openTestDatabase func(*testing.T) *sql.DB
 // funcPreludes declare what the block with a function uses. Unlike pagePreludes, they can have
 // names that another block of the page declares.
 var funcPreludes = []struct{ page, name, code string }{
+	{"docs/jobs.md", "handleTask", "\nvar errLater error\n"},
 	{"docs/providers.md", "payOrder", `
 var (
 	errPaying, errClosed error

@@ -40,6 +40,12 @@ func grace(documented time.Duration) time.Duration {
 	return cmp.Or(short, documented)
 }
 
+// workerGrace lets a test shorten the time that step 2 adds.
+func workerGrace(documented time.Duration) time.Duration {
+	short, _ := time.ParseDuration(os.Getenv("DOC_WORKER_GRACE"))
+	return cmp.Or(short, documented)
+}
+
 // work reports its key to the test, and lasts until the test responds or ctx ends.
 func work(ctx context.Context) error {
 	lease, _ := core.FromContext(ctx)

@@ -2,12 +2,14 @@ package shop
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/latchkit/latchkit/core"
+	"github.com/latchkit/latchkit/internal/testutil/logtest"
 )
 
 // runOnPod runs fn in a goroutine. stop ends its context, as SIGTERM would, and returns its error.
@@ -17,6 +19,32 @@ func runOnPod(t *testing.T, pod int, fn func(ctx context.Context, locks *core.Lo
 	go func() { ended <- fn(ctx, locks[pod]) }()
 	synctest.Wait()
 	return func() error { cancel(); return <-ended }
+}
+
+//docs:part docs/jobs.md func reportNightly(
+
+func makeReport(ctx context.Context) (bool, error) { return true, work(ctx) }
+
+// The fake clock starts at midnight. The first report fails.
+func TestReportNightly(t *testing.T) {
+	nightly := func(ctx context.Context, locks *core.Locks) error { reportNightly(ctx, locks); return nil }
+	withPods(t, func(t *testing.T) {
+		log, runs := logtest.Capture(t), countWork(time.Minute, errWork)
+		stopFirst, stopSecond := runOnPod(t, 0, nightly), runOnPod(t, 1, nightly)
+		time.Sleep(2*time.Hour - time.Second)
+		wantEqual(t, "runs before 02:00", runs.Load(), 0)
+		time.Sleep(23 * time.Hour)
+		wantEqual(t, "runs in the first night", runs.Load(), 2)
+		time.Sleep(24 * time.Hour)
+		wantEqual(t, "runs in two nights", runs.Load(), 3)
+
+		began := time.Now()
+		wantError(t, stopFirst(), nil)
+		wantError(t, stopSecond(), nil)
+		wantEqual(t, "the time to stop", time.Since(began), 0)
+		wantEqual(t, "lines in the log", strings.Count(log.String(), "\n"), 1)
+		wantEqual(t, "the log has the report's error", strings.Contains(log.String(), errWork.Error()), true)
+	})
 }
 
 // The fake clock starts at midnight.

@@ -2,6 +2,7 @@ package shop
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"testing"
 	"testing/synctest"
@@ -36,22 +37,22 @@ func transfer(t *testing.T, key string) string {
 
 func TestHandleTask(t *testing.T) {
 	withPods(t, func(t *testing.T) {
-		runs, requeued := countWork(0), 0
-		requeue := func(time.Duration) error { requeued++; return nil }
+		runs := countWork(0)
 
 		release := hold(t, "account:7")
-		wantError(t, handleTask(t.Context(), "7", requeue), nil)
+		wantError(t, handleTask(t.Context(), "7"), errLater)
 		wantEqual(t, "runs while the key is busy", runs.Load(), 0)
 		release()
-		wantError(t, handleTask(t.Context(), "7", requeue), nil)
+		wantError(t, handleTask(t.Context(), "7"), nil)
 		wantEqual(t, "runs", runs.Load(), 1)
 
 		defer hold(t, "inner")()
 		work = func(ctx context.Context) error {
 			return core.Do(ctx, locks, "inner", func(context.Context) error { return nil })
 		}
-		wantError(t, handleTask(t.Context(), "7", requeue), core.ErrNotAcquired)
-		wantEqual(t, "requeued tasks", requeued, 1)
+		err := handleTask(t.Context(), "7")
+		wantError(t, err, core.ErrNotAcquired)
+		wantEqual(t, "a busy lock inside the work counts as later", errors.Is(err, errLater), false)
 	})
 }
 
@@ -164,6 +165,60 @@ func TestHandleJob_FailedAttempt(t *testing.T) {
 		wantError(t, handleJob(onPod(t.Context(), 1), "order:42", next), nil)
 		wantEqual(t, "runs of the new message", runs.Load(), 1)
 		wantEqual(t, "held after it", isHeld(t, "order:42"), false)
+	})
+}
+
+// An attempt runs out of time, and queues the job again. Like a real one, the queue obeys its context.
+func TestHandleJob_SubmitsAgainAfterItsContextHasEnded(t *testing.T) {
+	same := func(ctx context.Context) context.Context { return ctx }
+	for name, c := range map[string]struct {
+		forSubmit, forQueue func(context.Context) context.Context
+		wantErr             error
+	}{
+		"WithoutCancel for both": {context.WithoutCancel, context.WithoutCancel, nil},
+		"only for submitJob":     {context.WithoutCancel, same, context.DeadlineExceeded},
+		"only for the queue":     {same, context.WithoutCancel, context.DeadlineExceeded},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withPods(t, func(t *testing.T) {
+				var next string
+				work = func(ctx context.Context) error {
+					ctx, cancel := context.WithTimeout(ctx, time.Second)
+					defer cancel()
+					<-ctx.Done()
+					return submitJob(c.forSubmit(ctx), func(_, token string) error { next = token; return c.forQueue(ctx).Err() })
+				}
+				wantError(t, handleJob(t.Context(), "order:42", transfer(t, "order:42")), c.wantErr)
+				wantEqual(t, "held after the attempt", isHeld(t, "order:42"), c.wantErr == nil)
+				if c.wantErr != nil {
+					return
+				}
+
+				lease, err := locks[1].Resume(t.Context(), next)
+				wantError(t, err, nil)
+				wantError(t, lease.Release(t.Context()), nil)
+			})
+		})
+	}
+}
+
+// The lease's own context has ended, because a shutdown has canceled the attempt.
+func TestHandleJob_SubmitsAgainDuringClose(t *testing.T) {
+	withPods(t, func(t *testing.T) {
+		var next string
+		work = func(ctx context.Context) error {
+			<-ctx.Done()
+			return submitJob(context.WithoutCancel(ctx), func(_, token string) error { next = token; return nil })
+		}
+		token, handled := transfer(t, "order:42"), make(chan error, 1)
+		go func() { handled <- handleJob(t.Context(), "order:42", token) }()
+		synctest.Wait()
+		wantError(t, locks[0].Close(t.Context()), nil)
+		wantError(t, <-handled, nil)
+
+		lease, err := locks[1].Resume(t.Context(), next)
+		wantError(t, err, nil)
+		wantError(t, lease.Release(t.Context()), nil)
 	})
 }
 

@@ -90,8 +90,7 @@ func (e twoEngines) serve(handle func(ctx context.Context) error) http.Handler {
 
 func TestTwoEngines_MethodGetsTheCallersEngine(t *testing.T) {
 	withTwoEngines(t, func(t *testing.T, e twoEngines) {
-		done, requeued := 0, 0
-		requeue := func(time.Duration) error { requeued++; return nil }
+		done := 0
 
 		// method is what both jobs and requests call.
 		method := func(engine *core.Locks) func(context.Context) error {
@@ -101,15 +100,15 @@ func TestTwoEngines_MethodGetsTheCallersEngine(t *testing.T) {
 		}
 
 		work = method(e.jobs)
-		wantError(t, handleTask(t.Context(), "7", requeue), nil)
-		wantEqual(t, "runs and requeues of a task that passes its engine", [2]int{done, requeued}, [2]int{1, 0})
+		wantError(t, handleTask(t.Context(), "7"), nil)
+		wantEqual(t, "runs of a task that passes its engine", done, 1)
 		wantEqual(t, "a request that passes its engine", send(t.Context(), e.serve(method(e.requests)), "/accounts/7", "").Code, http.StatusCreated)
 		wantEqual(t, "runs after that request", done, 2)
 
 		done = 0
 		work = method(e.requests)
-		wantError(t, handleTask(t.Context(), "7", requeue), nil)
-		wantEqual(t, "runs and requeues of a task that passes the other engine", [2]int{done, requeued}, [2]int{0, 1})
+		wantError(t, handleTask(t.Context(), "7"), errLater)
+		wantEqual(t, "runs of a task that passes the other engine", done, 0)
 		refusal := send(t.Context(), e.serve(method(e.jobs)), "/accounts/7", "")
 		wantEqual(t, "a request that passes the other engine", refusal.Code, http.StatusInternalServerError)
 		wantEqual(t, "runs after that request", done, 0)
