@@ -73,7 +73,7 @@ func TestProduction_ConsumerTakesNoMessageAfterTheSignal(t *testing.T) {
 	onlyStepOneRanOut := regexp.MustCompile(`^.* stop HTTP: context deadline exceeded\n.* the step begins with no time left\n$`)
 	withConsumerDeployments(t, func(t *testing.T, d *deployment) {
 		d.endless.Store("message:2", true)
-		old := d.startCharging(5, "DOC_GRACE=3s")
+		old := d.startCharging(5, "DOC_GRACE=3s", "DOC_WORKER_GRACE=30s")
 		defer d.openStream().Close()
 		old.terminate(t)
 		d.awaitStoppedListening()

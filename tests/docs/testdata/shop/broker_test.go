@@ -2,7 +2,6 @@ package shop
 
 import (
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"sync"
@@ -24,7 +23,7 @@ type broker struct {
 
 const (
 	unlimitedDeliveries = math.MaxInt
-	ackWait             = 10 * time.Minute
+	ackWait             = 10 * time.Minute // longer than any work here
 )
 
 // A queuedMessage is a Message of a broker.
@@ -35,7 +34,7 @@ type queuedMessage struct {
 	deliveries int
 	delays     []time.Duration // of each NakWithDelay
 	isAcked    bool
-	ackTimer   *time.Timer // of the current delivery
+	timer      *time.Timer // of the next delivery
 }
 
 func newBroker(maxDeliveries int, ids ...string) *broker {
@@ -49,14 +48,10 @@ func newBroker(maxDeliveries int, ids ...string) *broker {
 	return b
 }
 
-var errNotDelivered = errors.New("the message is not with a consumer")
-
 func (m *queuedMessage) Ack() error {
 	m.broker.mu.Lock()
 	defer m.broker.mu.Unlock()
-	if !m.ackTimer.Stop() {
-		return errNotDelivered
-	}
+	m.timer.Stop()
 	m.isAcked = true
 	m.broker.unsettled.Done()
 	return nil
@@ -65,11 +60,8 @@ func (m *queuedMessage) Ack() error {
 func (m *queuedMessage) NakWithDelay(delay time.Duration) error {
 	m.broker.mu.Lock()
 	defer m.broker.mu.Unlock()
-	if !m.ackTimer.Stop() {
-		return errNotDelivered
-	}
 	m.delays = append(m.delays, delay)
-	time.AfterFunc(delay, m.redeliver)
+	m.timer.Reset(delay)
 	return nil
 }
 
@@ -77,7 +69,7 @@ func (m *queuedMessage) beginDelivery() {
 	m.broker.mu.Lock()
 	defer m.broker.mu.Unlock()
 	m.deliveries++
-	m.ackTimer = time.AfterFunc(ackWait, m.redeliver)
+	m.timer = time.AfterFunc(ackWait, m.redeliver)
 }
 
 func (m *queuedMessage) redeliver() {

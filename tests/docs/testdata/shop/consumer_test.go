@@ -198,15 +198,16 @@ func TestProcess_OutlivesTheLoopsContext(t *testing.T) {
 	})
 }
 
-// The broker has stopped waiting when the work ends, so it refuses the reply.
+var errDisconnected = errors.New("the connection is closed")
+
+// disconnectedMessage is a Message whose queue cannot be reached.
+type disconnectedMessage struct{}
+
+func (disconnectedMessage) Ack() error                       { return errDisconnected }
+func (disconnectedMessage) NakWithDelay(time.Duration) error { return errDisconnected }
+
 func TestProcess_ReturnsTheQueuesError(t *testing.T) {
-	for name, result := range map[string]error{"Ack": nil, "NakWithDelay": errLater} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				b := newBroker(1, "m1")
-				b.drain(t, 1, func(context.Context, string) error { time.Sleep(2 * ackWait); return result })
-				wantError(t, errors.Join(b.logged...), errNotDelivered)
-			})
-		})
+	for _, result := range []error{nil, errLater, errWork} {
+		wantError(t, process(t.Context(), disconnectedMessage{}, func(context.Context) error { return result }), errDisconnected)
 	}
 }

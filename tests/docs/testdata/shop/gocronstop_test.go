@@ -39,6 +39,7 @@ func TestGocron_ShutdownLetsAJobFinish(t *testing.T) {
 					result <- ctx.Err()
 				}
 				scheduler := startGocron(ctx, t, mode, c.stopTimeout, task)
+				testwait.Until(t, "the job to start", func() bool { return len(started) == 1 })
 				taskCtx := <-started
 
 				stop()
