@@ -32,12 +32,12 @@ func withConsumer(t *testing.T, program map[string]string) map[string]string {
 		consumer = replaceOnce(t, consumer, old, replacement)
 	}
 
-	const workers = "var workers sync.WaitGroup\n"
+	const lastWorker = "workers.Go(func() { sweepRecords(workerCtx, db) })\n"
 	main := replaceOnce(t, program["main.go"], "selectRouter(db)", "withJobRoute(selectRouter(db))")
 	for _, start := range []string{"{ consume(", "{ reportNightly("} {
 		b, err := findBlock("docs/jobs.md", start)
 		must(t, err)
-		main = replaceOnce(t, main, workers, workers+b.text)
+		main = replaceOnce(t, main, lastWorker, lastWorker+b.text)
 	}
 
 	files := maps.Clone(program)

@@ -139,10 +139,11 @@ func TestJobs_Hourly(t *testing.T) {
 
 func TestJobs_Lead(t *testing.T) {
 	lead := func(ctx context.Context, locks *core.Locks) error {
-		//docs:block docs/jobs.md core.Lead(ctx, locks, "jobs"
+		//docs:block docs/jobs.md core.Lead(ctx, locks, "poller"
 		return err
 	}
 	withPods(t, func(t *testing.T) {
+		defer hold(t, "jobs")() // the leader of production.md's program must not exclude this one
 		runs := countWork(0)
 		stopLeader, stopStandby := runOnPod(t, 0, lead), runOnPod(t, 1, lead)
 		time.Sleep(150 * time.Second)
