@@ -5,14 +5,12 @@ import (
 	"maps"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/latchkit/latchkit/internal/testutil/testwait"
 )
-
-// reportKey is the key of the nightly report. It has no date, because a test may run at midnight.
-const reportKey = "report:today"
 
 var consumersByEngines = map[string]string{"one engine": "postgresconsumer", "two engines": "redisconsumer"}
 
@@ -142,15 +140,23 @@ func TestProduction_IdleConsumerExitsAtOnce(t *testing.T) {
 		d.wantAllHandled(1)
 		d.awaitReport()
 		d.wantQuietExit(service)
+
+		// On the engine with the fallback, every instance would do their work during an outage.
+		if hasTwoEngines := d.redis != nil; hasTwoEngines {
+			want := slices.Repeat([]string{"jobs"}, checkedKeys+3) // the leader, the message and the report
+			if got := d.releaseSpans(); !slices.Equal(got, want) {
+				t.Errorf("the collector has the releases %q, want %d, all of jobLocks", got, len(want))
+			}
+		}
 	})
 }
 
 func TestProduction_NextInstanceMakesUpForTheReport(t *testing.T) {
 	withConsumerDeployments(t, func(t *testing.T, d *deployment) {
 		old := d.start()
-		d.awaitWork(reportKey)
+		d.awaitWork(cronJobKey)
 		d.wantQuietExit(old)
-		if !d.isFree(reportKey) {
+		if !d.isFree(cronJobKey) {
 			t.Fatal("the key of the canceled report is held or completed, want it free")
 		}
 
@@ -201,7 +207,7 @@ func (d *deployment) wantAllHandled(wantCharges int) {
 func (d *deployment) awaitReport() {
 	d.t.Helper()
 	testwait.Until(d.t, "the report to be stored", func() bool {
-		info, err := d.locks.Inspect(d.t.Context(), reportKey)
+		info, err := d.locks.Inspect(d.t.Context(), cronJobKey)
 		return err == nil && info.Completed
 	})
 }

@@ -35,14 +35,16 @@ var db *sql.DB
 //docs:part docs/payments.md func payOnce(
 
 // grace lets a test shorten the time for requests in flight.
-func grace(documented time.Duration) time.Duration {
-	short, _ := time.ParseDuration(os.Getenv("DOC_GRACE"))
-	return cmp.Or(short, documented)
-}
+func grace(documented time.Duration) time.Duration { return durationOr("DOC_GRACE", documented) }
 
 // workerGrace lets a test shorten the time that step 2 adds.
 func workerGrace(documented time.Duration) time.Duration {
-	short, _ := time.ParseDuration(os.Getenv("DOC_WORKER_GRACE"))
+	return durationOr("DOC_WORKER_GRACE", documented)
+}
+
+// durationOr returns the duration in an environment variable, or documented if there is none.
+func durationOr(variable string, documented time.Duration) time.Duration {
+	short, _ := time.ParseDuration(os.Getenv(variable))
 	return cmp.Or(short, documented)
 }
 
